@@ -219,9 +219,9 @@ pub struct FollowerState {
     /// For how long after it received the answered round the follower helps no other candidate. It is zero if the
     /// follower has leases off.
     pub lease_grant: Span,
-    /// Whether the follower is a new member whose state may lack data that is not in the log. It is not made a voter
-    /// until an answer denies this.
-    pub is_unverified: bool,
+    /// Whether the follower is a new member that has not yet applied the committed log, or whose state may lack data that
+    /// is not in the log. It is not made a voter until an answer denies this.
+    pub is_unready: bool,
 }
 
 /// See [`Message::StaleTerm`].

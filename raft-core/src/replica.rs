@@ -395,6 +395,7 @@ impl<S: StateMachine> Replica<S> {
         } else {
             self.raft.handle_message(now, envelope)
         };
+        self.review_unready();
         self.notice_term_after(is_handover);
         self.notice_stop();
         result

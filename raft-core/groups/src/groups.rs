@@ -1,6 +1,7 @@
 //! The replicas of one node: its events, its polls and its getters.
 
 mod calls;
+mod campaigns;
 mod entering;
 mod group;
 mod inbox;
@@ -9,6 +10,7 @@ mod lifecycle;
 mod messages;
 mod moves;
 mod node;
+mod notices;
 mod reads;
 mod recovery;
 mod restoring;
@@ -80,6 +82,7 @@ impl<S: StateMachine> Groups<S> {
     pub fn tick(&mut self, now: Instant) {
         self.node.advance(now);
         self.keep_up();
+        self.send_due_notices();
         while let Some((at, id)) = self.node.poll_timer() {
             if let Some(group) = self.groups.get_mut(&id) {
                 group.handle_timer(&mut self.node, at);
@@ -92,7 +95,10 @@ impl<S: StateMachine> Groups<S> {
     pub fn next_tick(&self) -> Instant {
         let node = &self.node;
         let links = node.peers.next_tick().filter(|_| !node.has_failed);
-        let at = links.into_iter().chain(node.next_timer()).fold(self.upkeep.due, Instant::min);
+        let at = [links, node.next_timer(), node.notices.next_tick()]
+            .into_iter()
+            .flatten()
+            .fold(self.upkeep.due, Instant::min);
         node.reading.plus(at.since(node.now))
     }
 

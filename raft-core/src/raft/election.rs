@@ -79,7 +79,7 @@ impl Raft {
         let follower = self.role.expect_follower();
         follower.leader = Some(from);
         follower.election_deadline = self.node.random_deadline();
-        if self.node.is_unfit() {
+        if self.node.must_report_unfit() {
             follower.report_unfit(&self.node);
         }
         Ok((&mut self.node, follower))

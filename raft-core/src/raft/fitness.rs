@@ -1,11 +1,15 @@
 //! What a follower reports about itself, and what its leader makes of that. The leadership policy and membership changes use it.
 //!
 //! A long log is not enough to lead, or to be needed for each commit: the member must also apply the log, and have free disk space. A
-//! member is *unfit* while it receives or restores a snapshot, while its state machine is behind, and while its disk is low. A learner is
-//! unfit until it has applied what was committed when it first heard a leader.
+//! member is *unfit* while it receives or restores a snapshot, while its state machine is behind, and while its disk is low.
 //!
 //! An unfit member sends a [`FitnessReport`] with about each heartbeat, and a fit member sends its priority now and
-//! then, if it has one. Reports expire, so a member that reports nothing is fit and has no priority.
+//! then, if it has one. Reports expire, so a member that reports nothing is fit and has no priority. The expiry also keeps a
+//! member that is fit only for moments from counting as fit.
+//!
+//! A learner is also unfit while it is *unready*: until it has applied what was committed when it first heard a leader, and has
+//! compared its state. That ends only once, so it needs no expiry. Each answer carries the flag, and the learner answers as soon as
+//! it is ready, so that adding a member waits for no timer.
 
 use serde::{Deserialize, Serialize};
 
@@ -55,22 +59,33 @@ pub(super) enum Lag {
 }
 
 impl Raft {
-    /// Sets `lag`. `wait` is the expected delay of a new command, and `busy` the time since the state machine was last idle. A state
-    /// machine that `is_new` has no measured pace yet.
-    pub(crate) fn note_lag(&mut self, wait: Span, busy: Span, is_new: bool) {
+    /// Sets `lag`. `wait` is the expected delay of a new command, and `busy` the time since the state machine was last idle.
+    pub(crate) fn note_lag(&mut self, wait: Span, busy: Span) {
         let (timeout, node) = (self.node.config.proposal_timeout.0, &mut self.node);
         node.lag = if wait.min(busy) > node.far() {
             Lag::Far
-        } else if is_new || wait.0 > timeout / 32 {
+        } else if wait.0 > timeout / 32 {
             Lag::Behind
         } else {
             Lag::None
         };
     }
 
-    /// Says whether the state may lack data that is not in the log. A report can be lost, so each answer to the leader repeats this.
-    pub(crate) fn set_unverified(&mut self, is_unverified: bool) {
-        self.node.is_unverified = is_unverified;
+    pub(crate) fn is_unready(&self) -> bool {
+        self.node.is_unready
+    }
+
+    /// Says whether this node is unready. A follower that has become ready repeats its last acknowledgement, to tell its leader.
+    pub(crate) fn set_unready(&mut self, is_unready: bool) {
+        let has_become_ready = core::mem::replace(&mut self.node.is_unready, is_unready) && !is_unready;
+        if let Role::Follower(follower) = &mut self.role
+            && has_become_ready
+            && follower.acknowledged > Index(0)
+            && !self.node.configuration().is_voter(self.node.identity.member)
+        {
+            follower.repeat_owed = true;
+            self.node.expect_anything();
+        }
     }
 
     /// Whether this node leads, and a voter has not answered it for an election timeout.
@@ -105,7 +120,7 @@ impl Raft {
         let keeps_up = |voter| {
             voter != node.identity.member && leader.is_fit(node, voter) && leader.is_heard(node, voter)
         };
-        node.lag != Lag::None && node.configuration().voters.iter().any(keeps_up)
+        node.is_behind() && node.configuration().voters.iter().any(keeps_up)
     }
 }
 
@@ -117,7 +132,18 @@ impl Node {
 
     #[inline(always)]
     pub(super) fn is_unfit(&self) -> bool {
-        self.lag != Lag::None || self.is_disk_low || self.applying.is_replaced()
+        self.is_behind() || self.is_disk_low || self.applying.is_replaced()
+    }
+
+    #[inline(always)]
+    pub(super) fn is_behind(&self) -> bool {
+        self.lag != Lag::None || self.is_unready
+    }
+
+    /// Whether this node is unfit for a reason that being unready does not explain.
+    #[inline(always)]
+    pub(super) fn must_report_unfit(&self) -> bool {
+        self.lag != Lag::None || self.is_disk_low || (self.applying.is_replaced() && !self.is_unready)
     }
 }
 
@@ -203,7 +229,8 @@ impl Leader {
             return !self.is_unfit;
         }
         self.peer(member).is_some_and(|peer| {
-            peer.report.fitness != Some(Fitness::Unfit) || peer.report.until <= peer.heard
+            peer.is_ready != Some(false)
+                && (peer.report.fitness != Some(Fitness::Unfit) || peer.report.until <= peer.heard)
         })
     }
 }

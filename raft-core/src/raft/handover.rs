@@ -13,7 +13,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::fitness::Lag;
 use super::leader::Leader;
 use super::leadership::{Health, LeadershipEnd, LeaveReason};
 use super::role::Role;
@@ -76,7 +75,7 @@ impl Raft {
         let end = leader.leaves_at(node);
         let is_last = reason == LeaveReason::SteppedDown || end.is_some();
         let needs_fit =
-            !is_last && node.lag == Lag::None && !node.applying.is_replaced() && !node.applying.is_damaged();
+            !is_last && !node.is_behind() && !node.applying.is_replaced() && !node.applying.is_damaged();
         let is_wanted =
             |voter: Member| to.is_none_or(|to| to == voter.id) && (!needs_fit || leader.is_fit(node, voter));
         let successor = leader.best_successor(node, &|voter| is_wanted(voter).then_some(0));

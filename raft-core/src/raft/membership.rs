@@ -307,6 +307,7 @@ impl Leader {
                 self.peers.push((member, Progress::new(next, node.now, node.room(member))));
             }
         }
+        self.hurry_notices(next);
     }
 
     /// Whether a member answered within an election timeout.
@@ -436,12 +437,13 @@ impl Change {
         let keeps_up = |member| self.voters.iter().all(|voter| voter.member != member || voter.is_ready);
         let is_fit = |member| leader.is_fit(node, member) && leader.has_answered(node, member);
         let serves = |member| keeps_up(member) && (self.target.is_forced || is_fit(member));
-        let is_verified =
-            |member| self.target.is_forced || leader.peer(member).is_none_or(|peer| peer.is_verified);
+        let is_ready = |member| {
+            self.target.is_forced || leader.peer(member).is_none_or(|peer| peer.is_ready == Some(true))
+        };
         let have_newcomers_come = target
             .voters
             .iter()
-            .all(|member| present.voters.contains(member) || (serves(member) && is_verified(member)));
+            .all(|member| present.voters.contains(member) || (serves(member) && is_ready(member)));
         // Without a fit majority, a cluster serves through its last fit voter, or through its leader.
         let is_spare =
             |voter| target.voters.contains(voter) || (voter != node.identity.member && !is_fit(voter));

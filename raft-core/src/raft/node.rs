@@ -57,6 +57,9 @@ pub(super) struct Node {
     #[cfg(feature = "groups")]
     #[serde(skip)]
     pub(super) present: Option<Arc<[crate::types::NodeId]>>,
+    /// The host lets commit notices wait for the next append: see `sending.rs`.
+    #[serde(skip)]
+    pub(super) delays_notices: bool,
     pub(super) configurations: Configurations,
     /// The pre-votes since this node last knew a leader.
     pub(super) pre_votes: PreVotes,
@@ -114,8 +117,8 @@ pub(super) struct Node {
     /// `is_disk_low` is set only because of the disks of other voters, so another leader would be no better.
     pub(super) are_voters_low: bool,
     pub(super) lag: super::fitness::Lag,
-    /// See [`HeartbeatAnswer::is_unverified`](crate::message::HeartbeatAnswer::is_unverified).
-    pub(super) is_unverified: bool,
+    /// See [`FollowerState::is_unready`](crate::message::FollowerState::is_unready).
+    pub(super) is_unready: bool,
     /// The length of a copy of the state on disk: as the store estimates it, or that of the last one.
     pub(super) copy_bytes: u64,
     /// The cluster is idle, and this node waits for nothing: see `quiescence.rs`.

@@ -76,6 +76,7 @@ impl Leader {
                     node.notices.push_back(Action::ReadReady(id, index, ReadBasis::Round));
                 }
                 ReadOrigin::Remote { from, round, .. } => {
+                    self.note_awaited(from.member, index);
                     let answer = ReadIndexAnswer { term: node.hard_state.term, round, index };
                     node.hold(node.durability.term_write(), &from, Message::ReadIndexAnswer(answer));
                 }

@@ -6,10 +6,11 @@ use alloc::sync::Arc;
 use super::follower::Answer;
 use super::progress::{Mode, Progress};
 use super::role::Role;
+use super::sending::lacks_commit;
 use super::{Node, Raft};
 use crate::config::Config;
 use crate::message::Envelope;
-use crate::types::{Instant, Member, NodeId};
+use crate::types::{Instant, Member, NodeId, Span};
 use crate::write::Durable;
 
 /// What a replica does when all its writes have become durable, if no other event comes first.
@@ -61,6 +62,44 @@ impl Raft {
     pub(crate) fn begin_at(&mut self, now: Instant, config: &Arc<Config>) {
         assert!(self.node.config == *config, "it was made with these settings");
         (self.node.reading, self.node.config) = (now, Arc::clone(config));
+        self.node.delays_notices = true;
+    }
+
+    /// Whether a commit notice waits for the next append. Call it when no action is left to poll.
+    #[must_use]
+    #[inline]
+    pub fn has_delayed_notice(&self) -> bool {
+        matches!(&self.role, Role::Leader(leader) if leader.peers.iter().any(|(_, peer)| lacks_commit(&self.node, peer)))
+    }
+
+    pub(crate) fn send_notices(&mut self) {
+        if let Role::Leader(leader) = &mut self.role {
+            leader.hurry_notices(self.node.commit);
+            self.node.expect_anything();
+        }
+    }
+
+    /// Lets time pass before the first event. The rollback check and the election timer begin afterwards, but the time counts towards
+    /// the promises of the previous process: not to help an election for a timeout, and to honour its lease grants.
+    pub(crate) fn pass_silence(&mut self, silence: Span) {
+        self.node.now = self.node.now.plus(silence);
+        self.node.begin_recall();
+        self.role.expect_follower().election_deadline = self.node.random_deadline();
+    }
+
+    /// A follower without a leader campaigns at a random moment within `spread` after its promises have ended.
+    pub(crate) fn campaign_early(&mut self, spread: Span) {
+        let node = &mut self.node;
+        if let Role::Follower(follower) = &mut self.role
+            && follower.leader.is_none()
+        {
+            let sticky_until =
+                node.leader_heard.map_or(node.now, |heard| heard.plus(node.config.election_timeout));
+            let from = sticky_until.max(node.grants.until).max(node.campaigns_from());
+            let jitter = Span(node.jitter.draw().checked_rem(spread.0).unwrap_or(0));
+            follower.election_deadline = follower.election_deadline.min(from.plus(jitter));
+            node.expect_anything();
+        }
     }
 
     pub(crate) fn knows_presence(&self, present: &Arc<[NodeId]>) -> bool {

@@ -306,6 +306,7 @@ impl<S: StateMachine> Replica<S> {
         if self.applied >= self.raft.applicable() {
             self.note_rest();
         }
+        self.review_unready();
     }
 
     /// Reports that the applier has panicked, or that its store has failed outside of `Applier::run`. The node stops.
@@ -411,16 +412,29 @@ impl<S: StateMachine> Replica<S> {
 
     /// Tells the core how far behind the state machine is.
     pub(super) fn note_lag(&mut self) {
-        let may_lack_data = self.may_lack_data();
-        self.raft.set_unverified(may_lack_data);
-        let (Some(backlog), raft) = (&mut self.backlog, &self.raft) else {
-            return self.raft.note_lag(Span(0), Span(0), may_lack_data);
-        };
+        self.note_readiness();
+        let Some(backlog) = &self.backlog else { return };
         let busy = backlog.busy.map_or(Span(0), |busy| self.now.since(busy.since));
-        backlog.first_commit =
-            backlog.first_commit.or(Some(raft.leader_commit()).filter(|it| *it > Index(0)));
-        let is_new = backlog.first_commit.is_none_or(|first| self.applied < first)
-            && !raft.configuration().is_voter(raft.identity().member);
-        self.raft.note_lag(self.wait_after(Span(self.wait_max().0 / 16)), busy, is_new || may_lack_data);
+        self.raft.note_lag(self.wait_after(Span(self.wait_max().0 / 16)), busy);
+    }
+
+    /// Call it after each event that may make a new member ready, because its leader waits for that news.
+    #[inline]
+    pub(super) fn review_unready(&mut self) {
+        if self.raft.is_unready() {
+            self.note_readiness();
+        }
+    }
+
+    fn note_readiness(&mut self) {
+        let raft = &self.raft;
+        let is_new = self.backlog.as_mut().is_some_and(|backlog| {
+            backlog.first_commit =
+                backlog.first_commit.or(Some(raft.leader_commit()).filter(|it| *it > Index(0)));
+            backlog.first_commit.is_none_or(|first| self.applied < first)
+                && !raft.configuration().is_voter(raft.identity().member)
+        });
+        let may_lack_data = self.may_lack_data();
+        self.raft.set_unready(is_new || may_lack_data);
     }
 }

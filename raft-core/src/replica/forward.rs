@@ -243,6 +243,7 @@ impl<S: StateMachine> Replica<S> {
             Ok(id) => {
                 assert!(id.term == request.term, "a forward enters the log only in the term that it names");
                 self.note_accepted(id.index, bytes);
+                self.raft.note_forwarded(request.from, id.index);
                 ForwardOutcome::Accepted(id)
             }
             Err(refused) => ForwardOutcome::Refused(match refused {

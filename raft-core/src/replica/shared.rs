@@ -13,7 +13,7 @@ use crate::heard::Knowledge;
 use crate::journal::SharedWrite;
 use crate::load::{LoadRequest, Loaded};
 use crate::raft::shared::AfterSync;
-use crate::types::{Index, Instant, LogId, NodeId};
+use crate::types::{Index, Instant, LogId, NodeId, Span};
 
 /// A leader that is short of memory remembers so many forwards of each peer. Each one takes about so many bytes.
 const DECISIONS_KEPT: usize = 64;
@@ -28,6 +28,22 @@ impl<S: StateMachine> Replica<S> {
         assert!(self.config == *config, "it was made with these settings");
         (self.reading, self.config) = (now, Arc::clone(config));
         self.raft.begin_at(now, of_core);
+    }
+
+    /// Call it before any event, if this member has certainly heard no leader for so long.
+    pub fn pass_silence(&mut self, silence: Span) {
+        self.now = self.now.plus(silence);
+        self.raft.pass_silence(silence);
+    }
+
+    /// Starts an election before the usual timeout, at a random moment within `spread`, unless a leader is known.
+    pub fn campaign_early(&mut self, spread: Span) {
+        self.raft.campaign_early(spread);
+    }
+
+    /// Ends the delay of the commit notices that no append has replaced.
+    pub fn send_notices(&mut self) {
+        self.raft.send_notices();
     }
 
     /// These other nodes are present. The same list again has no effect.
@@ -107,6 +123,7 @@ impl<S: StateMachine> Replica<S> {
         if self.applied >= self.raft.applicable() {
             self.note_rest();
         }
+        self.review_unready();
     }
 
     /// As of the writes that were taken.

@@ -3,8 +3,7 @@
 //! Each is recognised by the state of the cluster when a request is overdue. The run continues, and any other failure takes precedence.
 
 use raft_core::LeaveReason;
-use raft_sim_world::disk_ops::bytes_of;
-use raft_sim_world::steps::Fault;
+use raft_sim_world::steps::{Fault, JobKind};
 
 use crate::cluster::Cluster;
 use crate::load::Scope;
@@ -13,20 +12,29 @@ use crate::service::Wish;
 /// The known defect that explains why a group does not serve.
 pub(crate) fn defect(cluster: &Cluster<'_>, group: usize, wish: Wish, scope: Scope) -> Option<&'static str> {
     match scope {
-        Scope::Healthy => (wish == Wish::Write && leader_needs_low_disk(cluster, group))
+        Scope::Healthy => (needs_commit(cluster, group, wish) && leader_needs_low_disk(cluster, group))
             .then_some("cut-leader-needs-a-low-disk"),
         Scope::At(node) => {
             was_balanced_out_of_reach(cluster, group, node).then_some("balancing-ignores-reach")
         }
-        Scope::FullDisks => starts_took_reserve(cluster, group).then_some("restarts-use-up-the-reserve"),
+        Scope::FullDisks => None,
     }
+}
+
+/// A client's read first settles that client's writes with an unknown outcome, which takes a commit too.
+fn needs_commit(cluster: &Cluster<'_>, group: usize, wish: Wish) -> bool {
+    let leader = cluster.newest_leader(group).and_then(|leader| cluster.raft(leader, group));
+    wish == Wish::Write || leader.is_some_and(|raft| raft.status().commit < raft.status().last.index)
 }
 
 /// The leader has space, and the voters that it reaches are a majority only with a node that has none, or whose state machine has
 /// stalled. Either takes no more entries. The faults of the earlier stages are too short for that.
 fn leader_needs_low_disk(cluster: &Cluster<'_>, group: usize) -> bool {
     let record = &cluster.judge.groups[group];
-    let stops_entries = |it| matches!(it, Fault::DiskLow | Fault::DiskFull(_)) || it == Fault::Stuck(group);
+    let stops_entries = |it| {
+        matches!(it, Fault::DiskLow | Fault::DiskFull(_) | Fault::Starved(JobKind::Apply))
+            || it == Fault::Stuck(group)
+    };
     let is_unfit = |node| cluster.env.faults().at(node).any(stops_entries);
     cluster.newest_leader(group).is_some_and(|leader| {
         cluster.is_resting
@@ -45,16 +53,4 @@ fn was_balanced_out_of_reach(cluster: &Cluster<'_>, group: usize, node: usize) -
     cluster.setup.options.balances_leaders
         && cluster.newest_leader(group).is_some_and(|leader| !cluster.are_connected(leader, node))
         && cluster.fully_connected_members(group).into_iter().any(has_transferred)
-}
-
-/// Every majority needs a node whose reserve has turned into segments, which are still too few for collection to begin.
-fn starts_took_reserve(cluster: &Cluster<'_>, group: usize) -> bool {
-    let is_exhausted = |node: usize| {
-        let (machine, segment) = (&cluster.machines[node], cluster.segment_bytes);
-        let Some(figures) = machine.process.as_ref().map(|it| it.groups.figures()) else { return false };
-        // Entries may not use the space for two more tables, and for one refill.
-        bytes_of(&machine.disk.files, "reserve-") <= 2 * bytes_of(&machine.disk.files, "table-") + segment / 2
-            && (2 * segment..=2 * figures.live_bytes + 4 * segment).contains(&figures.log_bytes)
-    };
-    !cluster.judge.groups[group].has_majority(&|node| !is_exhausted(node))
 }

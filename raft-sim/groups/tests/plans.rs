@@ -80,7 +80,7 @@ fn long_the_plans_of_known_defects_fail() {
 fn a_known_defect_that_seeds_meet_is_named_and_documented() {
     let page = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/reference/known-issues.md");
     let page = std::fs::read_to_string(page).unwrap();
-    for name in ["balancing-ignores-reach", "cut-leader-needs-a-low-disk", "restarts-use-up-the-reserve"] {
+    for name in ["balancing-ignores-reach", "cut-leader-needs-a-low-disk"] {
         let report = run(defect(name));
         assert_eq!(report.trace.world.known_defect, Some(name));
         assert_eq!(report.failure.unwrap().oracle, "availability");

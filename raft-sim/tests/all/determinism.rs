@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0x2c51_1092_2db2_c23b, 0x0a4f_1201_b64d_74da),
-    (1, 0x7c5b_99ef_fc3b_88f8, 0x291b_25f4_c844_4e91),
-    (2, 0x65d5_c633_723a_2801, 0x64ee_c627_7356_1bdb),
-    (3, 0xa600_889c_ca48_d860, 0x2e84_94f1_648f_d1e7),
-    (4, 0x8f4a_a82d_cad5_7c39, 0xb357_445e_9c96_5c14),
-    (5, 0x5b5a_38fc_f057_1afc, 0x4102_b96f_f0a5_3a01),
-    (6, 0xc3e4_9b90_0ae2_05aa, 0xf18a_d3fb_a9f9_7340),
-    (7, 0xc14e_8699_b32c_4ef6, 0x0bf8_8b1c_12d5_55c0),
-    (8, 0xe8c4_55ee_3baa_5d38, 0x5ba6_d8a8_02eb_f3ef),
-    (9, 0x307c_5c8d_a060_9cd8, 0xf4f2_1e52_316a_3f57),
-    (1_000_003, 0xe9e8_d8f2_438d_242e, 0xd07f_1afe_422e_aed7),
-    (u64::MAX, 0x9c8c_bf88_8b66_096b, 0xfec3_161b_be41_6e2d),
+    (0, 0x2c51_1092_2db2_c23b, 0xc3fd_ce37_fffa_bb47),
+    (1, 0x7c5b_99ef_fc3b_88f8, 0x6791_e105_5853_e65d),
+    (2, 0x65d5_c633_723a_2801, 0x59ad_1475_2d71_a7a4),
+    (3, 0xa600_889c_ca48_d860, 0xf1bb_08da_d86b_31de),
+    (4, 0x8f4a_a82d_cad5_7c39, 0xbb19_c6bc_9805_06a2),
+    (5, 0x5b5a_38fc_f057_1afc, 0x17df_4d0d_38ae_ac78),
+    (6, 0xc3e4_9b90_0ae2_05aa, 0x396a_8336_4807_3d57),
+    (7, 0xc14e_8699_b32c_4ef6, 0xda29_1e23_7583_95c4),
+    (8, 0xe8c4_55ee_3baa_5d38, 0xaa6e_2aee_88db_6661),
+    (9, 0x307c_5c8d_a060_9cd8, 0x88ac_3b5f_f100_f2ba),
+    (1_000_003, 0xe9e8_d8f2_438d_242e, 0xa52d_8fef_04b8_603c),
+    (u64::MAX, 0x9c8c_bf88_8b66_096b, 0xf95a_8e93_89d2_d750),
 ];
 
 #[test]

@@ -54,7 +54,7 @@ fn a_file_runs_in_its_own_preset_whichever_is_chosen() {
 
 #[test]
 fn why_works_in_each_preset() {
-    let ended = raft_sim(&["why", "bugs/defects/groups/restarts-use-up-the-reserve.json", "--futures", "4"]);
+    let ended = raft_sim(&["why", "bugs/defects/groups/cut-leader-needs-a-low-disk.json", "--futures", "4"]);
     ended.exits(0).assert_says(&["[liveness] availability", "random continuations were tried"]);
     raft_sim(&["why", HUNG_STORE]).assert_says(&["the run does not fail"]);
     groups(&["why", &released("shrunk-planted.json")]).assert_says(&["the run does not fail"]);

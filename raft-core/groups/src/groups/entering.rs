@@ -261,7 +261,8 @@ impl<S: StateMachine> Group<S> {
             };
             let (raft, Request { from, ask, until }) = (running.replica.raft(), request);
             if !raft.leads_settled_members() {
-                entering.requests.extend((raft.is_leader() && now < until).then_some(request));
+                let may_lead = raft.is_leader() || raft.configuration().voters.iter().eq([self.seat.member]);
+                entering.requests.extend((may_lead && now < until).then_some(request));
                 continue;
             }
             let basis = Basis { commit: raft.status().commit, term: raft.term(), issued: now };

@@ -9,6 +9,7 @@ use raft_core::replica::{Applier, LoadJob, Replica, StateMachine};
 use raft_core::{Boot, Instant, LoadRequest};
 use raft_node::Skipped;
 
+use super::campaigns::FirstStart;
 use super::entering::Entering;
 use super::inbox::Inbox;
 use super::lifecycle::Phase;
@@ -50,12 +51,15 @@ pub(super) struct Group<S: StateMachine> {
     pub(super) refuses_commands: bool,
     /// It was there when the node started, and nothing has shown a rollback since.
     pub(super) is_from_disk: bool,
+    pub(super) first_start: Option<FirstStart>,
     /// Its last restore has stopped it.
     pub(super) has_failed_restore: bool,
     pub(super) writing: Writing,
     /// Its service waits for its next turn.
     pub(super) is_followed: bool,
     pub(super) is_ready: bool,
+    /// It is in the node's queue of delayed commit notices.
+    pub(super) has_delayed_notice: bool,
 
     pub(super) inbox: Inbox,
     pub(super) is_leader: bool,
@@ -153,6 +157,8 @@ impl<S: StateMachine> Group<S> {
             loading: 0,
             moves: Moves::default(),
             is_from_disk: false,
+            first_start: None,
+            has_delayed_notice: false,
             writing: Writing::default(),
             is_ready: false,
             is_leader: false,

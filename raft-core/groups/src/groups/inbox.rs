@@ -11,6 +11,7 @@ use raft_core::message::{Envelope, Message};
 use raft_core::replica::{Replica, StateMachine};
 use raft_core::{Instant, Member, Span};
 
+use super::campaigns::is_from_older_log;
 use super::group::Group;
 use super::node::Node;
 use crate::action::{Event, Tapped};
@@ -32,6 +33,11 @@ pub(super) struct Inbox {
 impl Inbox {
     pub(super) fn note_request<S: StateMachine>(&mut self, node: &Node<S>) {
         self.wanted_until = node.now.plus(Span(WANTED_TIMEOUTS * node.timeout().0));
+    }
+
+    /// Lets the replica campaign without a turn for an election timeout after `from`, because another turn covers that campaign.
+    pub(super) fn allow_campaign(&mut self, from: Instant, timeout: Span) {
+        self.wanted_until = self.wanted_until.max(from.plus(timeout));
     }
 
     /// Without a majority, a group would only keep the turn from others.
@@ -60,7 +66,8 @@ impl<S: StateMachine> Group<S> {
         // A campaign whose time is over must not win with late votes.
         let is_overdue =
             inbox.is_tick_due && replica.raft().leader().is_none() && !inbox.may_tick(node, replica);
-        for envelope in inbox.envelopes.drain(..) {
+        let mut envelopes = mem::take(&mut inbox.envelopes);
+        for envelope in envelopes.drain(..) {
             let is_vote = matches!(envelope.message, Message::PreVoteAnswer(_) | Message::VoteAnswer(_));
             if !node.peers.present.contains(&envelope.from.id) || (is_vote && is_overdue) {
                 continue;
@@ -68,12 +75,20 @@ impl<S: StateMachine> Group<S> {
             self.moves.note_heard(envelope.from);
             self.entering.note_heard(node, &envelope);
             node.tap(|| Tapped::Delivered(envelope.clone()));
+            let refuses_candidate = is_from_older_log(&envelope, replica);
             if let Err(violation) = replica.handle_message(node.now, envelope) {
                 node.tell(self.seat.group, Event::Violation(Box::new(violation)));
             }
+            if refuses_candidate {
+                // The candidate has had a turn or a request, and passes it on to a member that can win.
+                inbox.allow_campaign(node.now, node.timeout());
+                if self.moves.is_searching() {
+                    replica.campaign_early(node.options.replica.raft.heartbeat_interval);
+                }
+            }
             replica.stay_awake_for_requests();
         }
-        inbox.bytes = 0;
+        (inbox.envelopes, inbox.bytes) = (envelopes, 0);
         if mem::take(&mut inbox.is_batch_done) {
             replica.handle_batch_done(node.now);
             // The room for replication is only lent: a stuck state machine would keep these entries for ever. It gets them by loads.

@@ -155,12 +155,16 @@ impl<S: StateMachine> Group<S> {
                 (self.entering.initial_digest, self.role_changed) = (initial_digest, now);
                 replica.begin_at(now, &node.config);
                 replica.hash_elsewhere();
+                self.plan_first_campaign(node, &mut replica);
                 self.moves.begin_search(now, node.timeout());
                 self.phase = Phase::Running(Running::new(replica, applier));
                 if let Some(tapped) = &mut node.tapped {
                     tapped.extend(node.log.start(self.slot).map(|start| Tapped::Started(Box::new(start))));
                 }
                 node.tell(id, Event::Started(self.seat.member));
+                for envelope in core::mem::take(&mut self.inbox.envelopes) {
+                    self.handle_envelope(node, envelope);
+                }
             }
             (Phase::Starting, Done::StoreAhead) => {
                 if !node.log.abstain(self.slot) {

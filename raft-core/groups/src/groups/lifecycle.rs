@@ -14,6 +14,7 @@ use raft_core::replica::{Replica, StateMachine, StopReason};
 use raft_core::{ClusterId, Epoch, FeatureLevel, Identity, Incarnation, Instant, Limit, Member, Refused};
 
 use super::Groups;
+use super::campaigns::FirstStart;
 use super::group::{Group, Running};
 use super::inbox::Inbox;
 use super::node::Node;
@@ -107,6 +108,7 @@ impl<S: StateMachine> Groups<S> {
         let member = Member { id: node.id, incarnation: Incarnation(node.dice.draw()) };
         let slot = node.log.create(Identity { cluster: id, epoch: Epoch(0), member }, tag, founded_at);
         let mut group = Group::new(Seat { group: id, member, tag }, slot, Phase::Waiting { is_urgent: true });
+        group.first_start = founded_at.map(|_| FirstStart::Founder);
         group.inbox.note_request(node);
         group.await_row(node);
         self.groups.insert(id, Box::new(group));
@@ -250,6 +252,7 @@ impl<S: StateMachine> Group<S> {
             node.peers.send_note_to_all(self.seat.group, self.seat.member.incarnation, Note::Leaderless);
         }
         self.entering.forget_requests();
+        self.first_start = None;
         self.inbox = Inbox::default();
         self.count(node);
         if self.pending == 0 {

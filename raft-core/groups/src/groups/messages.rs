@@ -99,13 +99,14 @@ impl<S: StateMachine> Groups<S> {
 }
 
 impl<S: StateMachine> Group<S> {
-    fn handle_envelope(&mut self, node: &mut Node<S>, envelope: Envelope) {
+    pub(super) fn handle_envelope(&mut self, node: &mut Node<S>, envelope: Envelope) {
         if let Message::Forward(_) = envelope.message {
             self.reads.note_command();
         }
         let before = self.held;
         if self.replica().is_none() {
             self.wake(node);
+            self.handle_before_start(envelope);
         } else if envelope.epoch > Epoch(0) && node.log.adopt_epoch(self.slot, envelope.epoch) {
             self.restart(node, true);
         } else if self.has_room(node, &envelope) {

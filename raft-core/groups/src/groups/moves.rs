@@ -56,6 +56,11 @@ impl Moves {
         self.missing.contains(&member)
     }
 
+    /// Whether the replica has had no leader since its start.
+    pub(super) fn is_searching(&self) -> bool {
+        self.search.is_some()
+    }
+
     pub(super) fn begin_search(&mut self, now: Instant, timeout: Span) {
         let wait = Span(SEARCH_TIMEOUTS[0] * timeout.0);
         self.search = Some((now.plus(wait), wait));

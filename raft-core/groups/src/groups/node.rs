@@ -10,6 +10,7 @@ use raft_core::replica::{Replica, ReplicaConfig, StateMachine};
 use raft_core::{Config, FeatureLevel, Instant, Member, NodeId, Raft, Span};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::notices::Notices;
 use super::space::Space;
 use super::writes::Writes;
 use crate::action::{Action, Event, GroupId, Tapped};
@@ -58,6 +59,7 @@ pub(super) struct Node<S: StateMachine> {
     /// The group of the last turn, and how often in a row it has gone first again.
     streak: (Option<GroupId>, u8),
     timers: BinaryHeap<Reverse<(Instant, GroupId)>>,
+    pub(super) notices: Notices,
     pub(super) waking: Turns,
     /// For the timers of a group without a leader.
     pub(super) electing: Turns,
@@ -104,6 +106,7 @@ impl<S: StateMachine> Node<S> {
             ready: VecDeque::new(),
             streak: (None, 0),
             timers: BinaryHeap::new(),
+            notices: Notices::default(),
             waking: Turns::new(options.wakes_max, turn),
             electing: Turns::new(options.wakes_max, turn),
             loading: Turns::new(1, options.replica.raft.election_timeout),

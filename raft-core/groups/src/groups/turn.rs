@@ -135,6 +135,7 @@ impl<S: StateMachine> Group<S> {
         self.release_permits(node);
         self.queue_writes(node);
         self.arm_timer(node);
+        self.delay_notices(node);
         // Loads take the memory that is left, so the group is counted before them.
         self.count(node);
         self.begin_loads(node);

@@ -30,6 +30,8 @@ pub(super) struct Writes {
     /// How many batches have begun, and when the last one did.
     batches: u64,
     pub(super) began: Instant,
+    /// How long the last one took, including the wait for the event loop.
+    pub(super) last_took: Span,
 }
 
 /// A group that waits for a batch.
@@ -116,6 +118,7 @@ impl<S: StateMachine> Groups<S> {
         node.advance(now);
         node.log.handle_batch_done();
         node.review_log_length();
+        node.writes.last_took = node.now.since(node.writes.began);
         // An election needs two batches within a timeout.
         node.note_pace(node.writes.began, Span(node.timeout().0 / 2));
         // Under memory pressure, each replica must evict its durable entries at once.

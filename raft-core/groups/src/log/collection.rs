@@ -1,7 +1,7 @@
 //! Frees segments, whatever their groups do. A run means the same at any place, so it is copied as it is, and a crash amid copying needs no care.
 //!
 //! A segment without live runs is removed. When the files hold about twice the live bytes plus four segments, the live
-//! runs of the emptiest segment are copied. No group takes part, so idle, slow and leaderless groups pin nothing. Only
+//! runs of the emptiest segment are copied. While the disk is full, that begins at twice the live bytes. No group takes part, so idle, slow and leaderless groups pin nothing. Only
 //! damaged segments stay, while a sole voter has lost data.
 
 use alloc::vec::Vec;
@@ -49,7 +49,8 @@ impl Log {
         }
         let closed = self.manifest.closed().iter().filter(|segment| segment.live > 0);
         let bytes: u64 = closed.clone().map(|segment| bytes_of(segment.sectors)).sum();
-        if bytes <= 2 * self.live_bytes() + (SPARE_SEGMENTS - 1) * bytes_of(self.segment_sectors) {
+        let spare_segments = if self.is_disk_full() { 0 } else { SPARE_SEGMENTS - 1 };
+        if bytes <= 2 * self.live_bytes() + spare_segments * bytes_of(self.segment_sectors) {
             return None;
         }
         // Unless two such copies fit one segment, copying might never end.

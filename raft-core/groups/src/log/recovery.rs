@@ -134,8 +134,6 @@ impl Log {
             stream.extents.iter().for_each(|extent| log.manifest.keep(extent.place));
             hit.extend((!is_whole || !has_head).then_some(*slot));
         }
-        // What a torn batch has left must not mix with a new one, so each start begins a segment.
-        log.manifest.is_open = false;
         log.review_kept();
         log.take_dead_segments();
         for (name, _) in &names {
@@ -249,6 +247,10 @@ impl Recovered {
         if damaged.is_some() || (used < sectors && *frames.sector(used) != Sector::Unwritten) {
             self.log.kept.push(number);
         }
+        // What a torn batch has left must not mix with a new one. An intact segment is continued, because a node on a full disk
+        // would otherwise spend a part of its reserve at each start.
+        let is_blank = (used..sectors).all(|sector| *frames.sector(sector) == Sector::Unwritten);
+        self.log.manifest.is_open &= !is_open || (is_blank && damaged.is_none() && tail.unlisted == 0);
         self.damage.extend(
             damaged.or((tail.unlisted > used).then_some(used)).map(|sector| (file, bytes_of(sector))),
         );

@@ -102,7 +102,7 @@ impl Log {
             self.manifest.last_segment > 0 && self.reserve.files.len() < FILES_FOR_ENTRIES;
     }
 
-    /// The length of the next segment. Each start begins one, so they are short while space is scarce.
+    /// The length of the next segment. A start after a torn write begins one, so they are short while space is scarce.
     pub(super) fn next_segment_sectors(&self) -> u32 {
         let most = if self.reserve.is_short { self.reserve.file_bytes / bytes_of(1) } else { u64::MAX };
         u64::from(self.segment_sectors).min(most) as u32

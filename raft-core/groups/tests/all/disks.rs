@@ -22,6 +22,7 @@ fn alone(count: u64, options: Options) -> (Cluster, Vec<GroupId>) {
 #[test]
 fn a_file_that_a_running_sole_voter_has_missed_can_be_put_back() {
     let (mut cluster, ids) = alone(1, small());
+    crate::space::tear_last_segment(&mut cluster);
     cluster.start(0);
     cluster.rest();
     let file = cluster.machines[0].disk.files.remove_entry(FIRST_SEGMENT);

@@ -16,4 +16,5 @@ mod scale;
 mod services;
 mod space;
 mod stored;
+mod waits;
 mod wire;

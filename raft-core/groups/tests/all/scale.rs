@@ -88,7 +88,7 @@ fn long_quiet_groups_cost_nothing_and_outlive_a_node() {
         asked / MS,
         cluster.now.since(began).0 / MS
     );
-    assert!(first <= 20 && asked <= 4 * TIMEOUT);
+    assert!(first <= 20 && asked <= 4 * TIMEOUT && cluster.now.since(began).0 <= 3_000 * MS);
     assert_silent(&mut cluster);
     assert!(cluster.commit(1, &ids, "").iter().all(|(sum, _)| *sum == 3));
     ids.iter().for_each(|id| cluster.call(2, |groups, now| groups.take_snapshot(now, *id)).unwrap());

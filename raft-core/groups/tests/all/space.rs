@@ -59,6 +59,34 @@ fn a_node_starts_again_and_again_on_a_full_disk_and_removes_a_group() {
     assert_eq!(cluster.commit(0, &[kept], "")[0].0, 3_000);
 }
 
+/// Spoils the sector after the last batch, as a torn write does. The next start then begins a new segment.
+pub(crate) fn tear_last_segment(cluster: &mut Cluster) {
+    let files = &mut cluster.machines[0].disk.files;
+    let (_, segment) = files.iter_mut().rfind(|(name, _)| name.starts_with("log-")).expect("there is a log");
+    if let Some(blank) = segment.chunks_mut(512).find(|sector| sector.iter().all(|byte| *byte == 0)) {
+        blank.fill(0xEE);
+    }
+}
+
+#[test]
+fn a_node_serves_reads_after_any_number_of_starts_on_a_full_disk() {
+    for is_torn in [false, true] {
+        let (mut cluster, [id, _]) = alone(small());
+        fill_disk(&mut cluster, 0);
+        for start in 0..60 {
+            if is_torn {
+                tear_last_segment(&mut cluster);
+            }
+            cluster.start(0);
+            cluster.pass(400 * MS);
+            let ticket = cluster.call(0, |groups, now| groups.query(now, id, ())).expect("it runs");
+            cluster.pass(20 * MS);
+            let reply = cluster.machines[0].replies.remove(&(id, ticket));
+            assert_matches!(reply, Some(Outcome::Answer(3_000, _)), "start {start}, torn: {is_torn}");
+        }
+    }
+}
+
 #[test]
 fn a_snapshot_that_does_not_fit_is_taken_later() {
     let (mut cluster, [id, _]) = alone(small());

@@ -38,7 +38,7 @@ pub fn append_envelope(envelope: &Envelope, out: &mut Vec<u8>) {
                     m.matched.0,
                     m.follower.feature_level.0.into(),
                     m.follower.lease_grant.0,
-                    m.follower.is_unverified.into(),
+                    m.follower.is_unready.into(),
                 ],
                 out,
             );
@@ -95,7 +95,7 @@ fn read_frequent(mut bytes: &[u8]) -> Option<Message> {
     let [kind, term, round] = read_numbers(&mut bytes)?;
     let (term, round) = (Term(term), Round(round));
     if kind == ACKNOWLEDGEMENT {
-        let [matched, level, grant, unverified @ 0..=1] =
+        let [matched, level, grant, unready @ 0..=1] =
             read_numbers(&mut bytes).filter(|_| bytes.is_empty())?
         else {
             return None;
@@ -103,7 +103,7 @@ fn read_frequent(mut bytes: &[u8]) -> Option<Message> {
         let follower = FollowerState {
             feature_level: FeatureLevel(level.try_into().ok()?),
             lease_grant: Span(grant),
-            is_unverified: unverified == 1,
+            is_unready: unready == 1,
         };
         let acknowledgement = AppendAcknowledgement { term, round, matched: Index(matched), follower };
         return Some(Message::AppendAcknowledgement(acknowledgement));
@@ -185,7 +185,7 @@ mod tests {
                 let follower = FollowerState {
                     feature_level: FeatureLevel(n[11] as _),
                     lease_grant: Span(n[0]),
-                    is_unverified: n[12] % 2 == 1,
+                    is_unready: n[12] % 2 == 1,
                 };
                 Message::AppendAcknowledgement(AppendAcknowledgement {
                     term,

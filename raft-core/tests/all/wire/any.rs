@@ -85,7 +85,7 @@ fn message() -> impl Strategy<Value = Message> {
                     matched: index,
                     follower: FollowerState {
                         feature_level: FeatureLevel::LATEST,
-                        is_unverified: b % 2 == 1,
+                        is_unready: b % 2 == 1,
                         lease_grant: Span(c),
                     },
                 }),
@@ -103,7 +103,7 @@ fn message() -> impl Strategy<Value = Message> {
                     is_quiet: yes,
                     follower: FollowerState {
                         feature_level: FeatureLevel::LATEST,
-                        is_unverified: b % 2 == 1,
+                        is_unready: b % 2 == 1,
                         lease_grant: Span(c),
                     },
                 }),
