@@ -108,7 +108,7 @@ fn an_address_names_an_event_and_the_filters() {
 #[test]
 fn log_indexes_that_exceed_a_number_of_javascript_are_drawn_exactly() {
     let Some(browser) = browser() else { return };
-    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("bugs/defects/slow-disks-split-the-vote.json");
+    let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/all/restored-cluster.json");
     let run = run_plan(&Plan::read(&file).expect("it is a plan"), &RunOptions::traced());
     let committed = |record: &Record| if let What::Committed { through } = record.what { through } else { 0 };
     let index = run.trace.records.iter().map(committed).max().unwrap_or(0);
