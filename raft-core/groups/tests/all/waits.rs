@@ -104,7 +104,7 @@ fn a_request_at_the_member_with_the_older_log_does_not_wait_in_line() {
 /// Proposes a command, and returns how long its reply takes.
 fn round_trip(cluster: &mut Cluster, at: usize, id: GroupId) -> u64 {
     let began = cluster.now;
-    let ticket = cluster.call(at, |groups, now| groups.propose(now, id, None, &"x".into())).unwrap();
+    let ticket = cluster.call(at, |groups, now| groups.propose(now, id, None, &"x".into())).expect("it runs");
     loop {
         assert!(cluster.now.since(began).0 < TIMEOUT);
         cluster.step();
