@@ -322,10 +322,11 @@ impl Rules {
     fn leads(&mut self, node: usize, raft: &Raft) -> Verdict {
         let (term, last) = (raft.term(), self.last_committed());
         self.records[node].copied_at = None;
-        for (index, configuration) in raft.configurations().iter().filter(|(index, _)| *index > last.index) {
-            let id = raft.id_at(*index).unwrap_or_default();
+        for (index, configuration) in raft.configurations().iter().filter(|(index, _)| *index > self.base) {
+            // A deposed leader may raise the level at an index that is committed elsewhere. Its disk then needs that level too.
             self.level = self.level.max(configuration.feature_level);
-            if id > last && self.proposed.iter().all(|(known, _)| *known != id) {
+            let id = raft.id_at(*index).unwrap_or_default();
+            if *index > last.index && id > last && self.proposed.iter().all(|(known, _)| *known != id) {
                 if id.term == term {
                     self.check_appended(node, raft, configuration)?;
                 }
