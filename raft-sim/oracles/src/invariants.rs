@@ -1,9 +1,9 @@
-//! The safety properties of Raft (figure 3 of the paper), each implemented once.
+//! The safety properties of Raft (figure 3 of the paper), which all simulations share.
 //!
 //! The types here keep the history that a property needs, and do not care where an observation comes from. The
-//! [oracles](crate::oracle) observe messages and disks, a walk observes the state that a node shows, a `Hunt` takes the
-//! facts that its subject reports, and the model checker observes its servers. Each observer has a history of its own, so
-//! a node that misleads one observer cannot mislead the others.
+//! [oracles](crate::oracle) observe messages and disks. Other observers read the status of a simulated node, the events that
+//! another Raft library reports, or the states of the model checker. Each observer has a history of its own, so a node that
+//! misleads one observer cannot mislead the others.
 //!
 //! The parameter `N` names a server in the way that the observer knows it.
 

@@ -1,7 +1,9 @@
 //! Frees segments, whatever their groups do. A run means the same at any place, so it is copied as it is, and a crash amid copying needs no care.
 //!
 //! A segment without live runs is removed. When the files hold about twice the live bytes plus four segments, the live
-//! runs of the emptiest segment are copied. While the disk is full, that begins at twice the live bytes. No group takes part, so idle, slow and leaderless groups pin nothing. Only
+//! runs of the emptiest segment are copied. While the disk is full, that begins at twice the live bytes.
+//!
+//! No group takes part, so idle, slow and leaderless groups pin nothing. Only
 //! damaged segments stay, while a sole voter has lost data.
 
 use alloc::vec::Vec;

@@ -15,7 +15,7 @@ use crate::plan::TIMEOUT;
 use crate::progress;
 use crate::service::Wish;
 
-/// Each start begins a segment, and the log's reserve has space for eight.
+/// A start may begin a segment, and the log's reserve has space for eight.
 const RESTARTS: usize = 10;
 /// With segments of this length the reserve holds two segments, as it does with the default options. Most plans have a larger share.
 const LONG_SEGMENT_BYTES: u64 = 128 << 10;
