@@ -8,8 +8,8 @@ use raft_sim_world::run::WorldKind;
 
 use crate::program::{Ended, Folder, json, raft_sim, released};
 
-const SLOW_LEADER: &str = "bugs/defects/outside/slow-leader.json";
-const HUNG_STORE: &str = "bugs/regressions/outside/leader-with-a-hung-store.json";
+const SLOW_LEADER: &str = "bugs/defects/lasting/slow-leader.json";
+const HUNG_STORE: &str = "bugs/regressions/lasting/leader-with-a-hung-store.json";
 
 /// Runs the program with the arguments that the alias `cargo groups` adds.
 fn groups(arguments: &[&str]) -> Ended {
@@ -19,7 +19,7 @@ fn groups(arguments: &[&str]) -> Ended {
 #[test]
 fn each_saved_plan_shows_the_preset_of_its_folder() {
     let bugs = Path::new(env!("CARGO_MANIFEST_DIR")).join("bugs");
-    let folders = [("", WorldKind::Replica), ("outside", WorldKind::Lasting), ("groups", WorldKind::Groups)];
+    let folders = [("", WorldKind::Replica), ("lasting", WorldKind::Lasting), ("groups", WorldKind::Groups)];
     for (folder, kind) in folders {
         let entries = fs::read_dir(bugs.join("regressions").join(folder)).unwrap();
         let mut plans: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();

@@ -52,7 +52,7 @@ fn the_plan_of_a_known_defect_still_shows_it() {
 
 #[test]
 fn what_failed_once_under_lasting_faults_does_not_fail_again() {
-    for (path, report) in run_all("bugs/regressions/outside") {
+    for (path, report) in run_all("bugs/regressions/lasting") {
         assert_eq!(report.failure_line(), None, "{}", path.display());
         let judged = report.counts.get(JUDGED) + report.counts.get("requests judged: under overload");
         assert!(judged > 0, "{}", path.display());
@@ -61,7 +61,7 @@ fn what_failed_once_under_lasting_faults_does_not_fail_again() {
 
 #[test]
 fn each_open_defect_under_lasting_faults_fails_and_those_that_seeds_meet_are_named_and_documented() {
-    let reports = run_all("bugs/defects/outside");
+    let reports = run_all("bugs/defects/lasting");
     for (path, report) in &reports {
         assert_eq!(report.failure.as_ref().map(|it| &*it.oracle), Some("availability"), "{}", path.display());
     }

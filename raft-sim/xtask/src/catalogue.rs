@@ -53,9 +53,9 @@ pub(crate) enum Simulator {
     Sim,
     /// The fixed plans of `cargo xtask speed`
     Speed,
-    /// The seeds of `cargo outside`
-    Outside,
-    /// The seeds of `cargo groups`
+    /// The seeds of the preset `lasting`
+    Lasting,
+    /// The seeds of the preset `groups`
     Groups,
 }
 
@@ -117,7 +117,7 @@ impl Simulator {
 
     pub(crate) fn program(self) -> Program {
         match self {
-            Simulator::Sim | Simulator::Outside | Simulator::Groups => Program::Sim,
+            Simulator::Sim | Simulator::Lasting | Simulator::Groups => Program::Sim,
             Simulator::Speed => Program::Xtask,
         }
     }
@@ -126,7 +126,7 @@ impl Simulator {
     pub(crate) fn preset(self) -> Preset {
         match self {
             Simulator::Sim | Simulator::Speed => Preset::Replica,
-            Simulator::Outside => Preset::Lasting,
+            Simulator::Lasting => Preset::Lasting,
             Simulator::Groups => Preset::Groups,
         }
     }

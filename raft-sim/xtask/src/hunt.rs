@@ -81,7 +81,7 @@ impl<'a> Hunter<'a> {
 pub(crate) fn runs_of(planted: &Planted<'_>, simulator: Simulator) -> Result<Vec<String>, String> {
     match simulator {
         Simulator::Speed => speed::plan_names(&planted.source_root()),
-        Simulator::Sim | Simulator::Outside | Simulator::Groups => {
+        Simulator::Sim | Simulator::Lasting | Simulator::Groups => {
             Ok((0..SEEDS_MAX).map(|seed| seed.to_string()).collect())
         }
     }

@@ -31,7 +31,7 @@ type Matrix = Table<{ HEADER.len() }>;
 /// Which rows to record or check.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct MatrixArguments {
-    /// Bugs by name, as in B01, or by simulator: sim, speed, outside, groups [default: all]
+    /// Bugs by name, as in B01, or by simulator: sim, speed, lasting, groups [default: all]
     #[arg(value_name = "BUG|SIMULATOR")]
     names: Vec<String>,
     /// Fail if a bug that was caught no longer is. Tries the recorded run first, and updates the row if another run or rule catches the bug

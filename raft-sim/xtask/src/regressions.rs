@@ -23,7 +23,7 @@ use records::{Record, Records};
 /// Which plans to check or renew.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct RegressionsArguments {
-    /// Plans by file name, by bug, or by simulator: sim, outside, groups [default: all]
+    /// Plans by file name, by bug, or by simulator: sim, lasting, groups [default: all]
     #[arg(value_name = "PLAN|BUG|SIMULATOR")]
     names: Vec<String>,
     /// Overwrite each plan that no longer catches its bug with a shrunk variant that does

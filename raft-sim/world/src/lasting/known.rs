@@ -11,7 +11,7 @@ use crate::world::Walked;
 /// A defect that `docs/reference/known-issues.md` lists.
 #[derive(Clone, Copy, Debug)]
 pub struct KnownDefect {
-    /// Its name there. `raft-sim/bugs/defects/outside/` has a plan of this name that shows it.
+    /// Its name there. `raft-sim/bugs/defects/lasting/` has a plan of this name that shows it.
     pub name: &'static str,
     /// Each picks the steps that make up one of its circumstances.
     needs: &'static [fn(Move) -> bool],

@@ -99,7 +99,7 @@ mod tests {
 
     use super::*;
 
-    const ROWS: &str = "a.json\tB01\tseal\r\n\noutside/b.json\tB01\tfeed\nc.json\t-\ta false alarm\n";
+    const ROWS: &str = "a.json\tB01\tseal\r\n\nlasting/b.json\tB01\tfeed\nc.json\t-\ta false alarm\n";
 
     /// Each test has a file of its own, with this name.
     fn parse(name: &str, text: &str) -> Result<Records, String> {
@@ -107,7 +107,7 @@ mod tests {
         fs::write(&path, text).unwrap();
         let records = Table::open(&path, HEADER).map(Records);
         fs::remove_file(path).unwrap();
-        let plans = ["a.json", "outside/b.json", "c.json"].map(str::to_owned).to_vec();
+        let plans = ["a.json", "lasting/b.json", "c.json"].map(str::to_owned).to_vec();
         records.and_then(|records| records.check(plans, &Catalogue::of_checkout()?).map(|()| records))
     }
 
@@ -136,9 +136,9 @@ mod tests {
         let select = |name: &str| -> Vec<String> {
             records.select(&[name.to_owned()]).unwrap().into_iter().map(|record| record.plan).collect()
         };
-        assert_eq!([select("b"), select("regressions/outside/b.json")], [["outside/b.json"]; 2]);
-        assert_eq!(select("B01"), ["a.json", "outside/b.json"]);
+        assert_eq!([select("b"), select("regressions/lasting/b.json")], [["lasting/b.json"]; 2]);
+        assert_eq!(select("B01"), ["a.json", "lasting/b.json"]);
         assert_eq!(select("sim"), ["a.json", "c.json"]);
-        assert_eq!(Vec::from_iter(records.runs("B01", Simulator::Outside)), ["regressions/outside/b.json"]);
+        assert_eq!(Vec::from_iter(records.runs("B01", Simulator::Lasting)), ["regressions/lasting/b.json"]);
     }
 }

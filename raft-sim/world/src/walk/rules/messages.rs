@@ -122,9 +122,11 @@ impl Rules {
         {
             process.unanswered = Some((it.term, it.round));
         }
+        let members = raft.configuration();
+        let is_alone = members.names(envelope.to) && others(members, node) == 0;
         match &envelope.message {
-            // The check does not wait for a member that this node, as the leader, has removed meanwhile.
-            Message::RecallAnswer(_) if raft.is_leader() && !raft.configuration().names(from) => {}
+            // The check does not wait for a member that this node has removed: as the leader, or by a log in which it is now alone.
+            Message::RecallAnswer(_) if !members.names(from) && (raft.is_leader() || is_alone) => {}
             // The disk may be from before these members joined.
             Message::RecallAnswer(it) if is_first && it.nonce.0 > 0 && !*was_rolled_back => {
                 process.must_ask |= others(&it.configuration, node);

@@ -12,6 +12,9 @@ use crate::walk::inputs::Input;
 use crate::walk::rules::{Loss, Verdict, broken};
 use crate::world::Host;
 
+/// Within this many election timeouts, a node repeats its rollback check at a member that has not answered.
+const ASKS_AGAIN_TIMEOUTS: u64 = 9;
+
 impl Cluster<'_> {
     /// A virtual machine is cloned, so two processes take one boot number. The members hear the clone first, and must stop the other.
     pub(super) fn clone_disk(&mut self, voters: &Voters) -> Verdict {
@@ -81,6 +84,12 @@ impl Cluster<'_> {
         self.wake_up(*leader)?;
         self.wait(TIMEOUT_BEATS)?;
         self.rules.recalled(node);
+        // A leader that has handed over meanwhile tells nothing. The loss then counts until the node has asked again.
+        if !self.has_noticed_rollback(node) && !self.replica(*leader).is_some_and(|it| it.raft().is_leader())
+        {
+            self.end_faults()?;
+            self.wait(ASKS_AGAIN_TIMEOUTS * TIMEOUT_BEATS)?;
+        }
         self.come_to_rest(node)
     }
 
