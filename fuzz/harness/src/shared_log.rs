@@ -4,6 +4,7 @@ mod crashes;
 
 use std::collections::BTreeMap;
 
+use raft_core::journal::DiskOp;
 use raft_core::snapshot::{Discard, SnapshotMeta};
 use raft_core::{
     Boot, ClusterId, Configuration, Entry, Epoch, HardState, Heard, Identity, Index, Knowledge, LogId, Nonce,
@@ -13,10 +14,11 @@ use raft_groups::log::{Log, Reading, Slot};
 use raft_sim::disk::VirtualDisk;
 
 use self::crashes::{OWNER, SEGMENT_BYTES, crash, perform, recover, view};
-use crate::disk::Model;
+use crate::disk::{Model, SECTOR};
 
 const GROUPS: u64 = 5;
 const STEPS_MAX: usize = 256;
+const BATCHES_FOR_RECYCLING: u8 = 48;
 
 type Models = BTreeMap<Slot, Model>;
 
@@ -32,20 +34,22 @@ pub fn run(input: &[u8]) {
 pub fn play(input: &[u8], is_thorough: bool, counts: &mut Counts) {
     let mut disk = VirtualDisk::default();
     let log = recover(&mut disk).log;
-    let (models, replaced, term, reading) = Default::default();
-    let mut world = World { disk, log, models, replaced, term, reading, is_thorough, counts };
+    let (models, replaced, term, reading, tail) = Default::default();
+    let mut world = World { disk, log, models, replaced, term, reading, tail, is_thorough, counts };
     for [what, a, b, c] in input.as_chunks().0.iter().copied().take(STEPS_MAX) {
         match what % 32 {
             0 => world.damage([what / 32, a, b, c]),
             1 => world.forge([what / 32, a, b, c]),
             2 => world.log.seal(),
-            3..=9 => world.collect(),
+            3 => world.write_until_recycled([a, b, c]),
+            4..=9 => world.collect(),
             10 | 11 => world.batch([a, b, c], Some(what / 32 + c % 2 * 8)),
             _ => world.batch([a, b, c], None),
         }
     }
     // No group does anything from here on.
     for _ in 0..4 * STEPS_MAX {
+        world.log.remove_spare_files();
         if world.log.file_bytes() <= 2 * world.log.live_bytes() + 6 * SEGMENT_BYTES {
             return assert_eq!(contents(&world.log, &world.disk), world.models);
         }
@@ -64,8 +68,18 @@ struct World<'a> {
     /// The last term that any group has used.
     term: Term,
     reading: Option<Reading>,
+    tail: Tail,
     is_thorough: bool,
     counts: &'a mut Counts,
+}
+
+/// Where the last batch of entries has ended.
+#[derive(Default)]
+struct Tail {
+    file: String,
+    end: usize,
+    /// The file has held an earlier segment.
+    is_recycled: bool,
 }
 
 /// The byte that the commands of a group are filled with.
@@ -121,6 +135,32 @@ impl World<'_> {
         }
     }
 
+    /// Only the files of the running process are recycled, and random steps restart it too often for that.
+    fn write_until_recycled(&mut self, [who, what, size]: [u8; 3]) {
+        let is_thorough = std::mem::take(&mut self.is_thorough);
+        self.tail.is_recycled = false;
+        for turn in 0..BATCHES_FOR_RECYCLING {
+            self.collect();
+            self.batch([who | 2, what.wrapping_add(turn), size / 4], None);
+            if self.tail.is_recycled {
+                break;
+            }
+        }
+        self.is_thorough = is_thorough;
+    }
+
+    fn note_tail(&mut self, ops: &[DiskOp]) {
+        for op in ops {
+            let DiskOp::Write { file, offset, bytes } = op else { continue };
+            if file.starts_with("log-") {
+                let old = self.disk.read(file).and_then(|old| old.get(*offset as usize..)?.get(..SECTOR));
+                let is_recycled = old.is_some_and(|old| old != [0; SECTOR]);
+                self.tail =
+                    Tail { file: file.clone(), end: (*offset as usize + bytes.len()) / SECTOR, is_recycled };
+            }
+        }
+    }
+
     /// The groups of the bits in `who` write. The process may end after so many operations.
     fn batch(&mut self, [who, what, size]: [u8; 3], ends_after: Option<u8>) {
         // Only a crash needs the earlier states, and to copy them takes longer than the batch.
@@ -158,7 +198,9 @@ impl World<'_> {
             }
         }
         let Some(batch) = self.log.poll_batch() else { return };
+        self.note_tail(&batch.ops);
         if let Some(before) = before {
+            self.count("crashes amid old sectors", usize::from(self.tail.is_recycled));
             let allowed = [before, between, self.models.clone()];
             self.crash_everywhere(&batch.ops, &allowed, size);
             if let Some(done) = ends_after {

@@ -4,10 +4,11 @@ use alloc::boxed::Box;
 use alloc::string::String;
 
 use raft_core::replica::StopReason;
-use raft_core::{ConfigError, NodeId, Refused};
+use raft_core::{ConfigError, Member, NodeId, Refused};
 use serde::{Deserialize, Serialize};
 
 use crate::action::GroupId;
+use crate::groups::FOUNDERS_MAX;
 
 /// Why a directory can't be opened. Nothing in it was changed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -104,6 +105,32 @@ pub enum GroupError {
     /// The replica's log is empty, so a forced bootstrap would have nothing to keep.
     #[error("this node has no log entries of the group {0}; use another node or a backup")]
     NoData(GroupId),
+    /// The founders of a new group are refused.
+    #[error(transparent)]
+    Founding(FoundingError),
+}
+
+/// Why [`found_together`](crate::Groups::found_together) refuses a list of founders. Nothing was created.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum FoundingError {
+    /// The list has no founder of this node.
+    #[error(
+        "{0} is not among the founders; make the call only at their nodes, or let this node enter the group later"
+    )]
+    NotListed(NodeId),
+    /// The list has two founders of this node.
+    #[error("{0} is among the founders twice; take one founder from each node")]
+    ListedTwice(NodeId),
+    /// The list has this many founders, which is more than 64.
+    #[error("a group cannot have {0} founders; use at most {FOUNDERS_MAX}")]
+    TooMany(usize),
+    /// This node has used its founder already, has restarted, or has made `groups_max` offers since.
+    #[error(
+        "the founder {0} was used already or has expired; if a majority has created the group, let this node enter it \
+         instead of that member, and otherwise remove the group's replicas and begin again with new founders"
+    )]
+    Expired(Member),
 }
 
 /// Why a call of [`enter`](crate::Groups::enter) has ended without making its replica a voter.

@@ -3,6 +3,7 @@
 mod calls;
 mod campaigns;
 mod entering;
+mod founding;
 mod group;
 mod inbox;
 mod jobs;
@@ -30,6 +31,8 @@ use raft_core::replica::{Replica, StateMachine};
 use raft_core::wire::LinkFigures;
 use raft_core::{Instant, NodeId};
 
+pub(crate) use self::founding::FOUNDERS_MAX;
+pub use self::founding::Founder;
 use self::group::Group;
 use self::node::Node;
 pub use self::recovery::Recovery;
@@ -51,6 +54,7 @@ use crate::job::Guard;
 /// | Call | Effect | Final event |
 /// |---|---|---|
 /// | [`found`](Groups::found) | creates a group with this node as its only voter | `Started` |
+/// | [`found_together`](Groups::found_together) | creates a replica of a new group with several voters | `Started` |
 /// | [`join`](Groups::join) | creates an empty replica of an existing group | `Started` |
 /// | [`enter`](Groups::enter) | makes that replica a voter | `Entered` or `NotEntered` |
 /// | [`remove`](Groups::remove), [`force_remove`](Groups::force_remove) | deletes a replica | `Removed` |

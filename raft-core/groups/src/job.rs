@@ -124,6 +124,8 @@ pub(crate) struct Start {
     pub(crate) config: ReplicaConfig,
     pub(crate) files: Vec<u64>,
     pub(crate) seed: u64,
+    /// The disk has space for a snapshot that has arrived in part.
+    pub(crate) may_resume: bool,
     /// With this, the job only writes the first snapshot of a new log.
     pub(crate) origin: Option<Origin>,
 }

@@ -98,6 +98,7 @@
 //! - Pass incoming datagrams to [`Groups::handle_datagram`]. The transport must authenticate each sender.
 //! - Perform each [`Action::Disk`], calling [`free_reserve`] if a new file does not fit. Then call
 //!   [`Groups::handle_batch_done`] or [`Groups::handle_disk_failed`].
+//! - If you can allocate a file without writing its zeros, ask [`is_worth_zeros`] for each file that a batch creates.
 //! - Run each [`Action::Job`] on any thread. Jobs make the calls to the state machines, one at a time for each group.
 //!   If commands take only microseconds, [`Groups::poll_action_applying`] saves most of these jobs.
 //! - Implement [`Host::perform_if_space`], because otherwise a snapshot that does not fit stops the node. If you can
@@ -136,14 +137,14 @@
 //! | sectors or a whole segment | those that need an entry there which no snapshot covers |
 //! | a recent batch that the table does not cover yet | also those whose last entry is recorded only there |
 //! | both lists of the groups in such a batch | all that have not written since |
-//! | the current segment as a whole, or two adjacent sectors within 64 KiB after its last batch | all |
+//! | the current segment as a whole, or two adjacent blocks of 4 KiB within 64 KiB after its last batch | all |
 //! | a snapshot | its replica |
 //! | one copy of the table | none |
 //! | the same sector in both copies of the table | the node does not start |
 //! | the host sees that the files are copies | none, but each replica distrusts its log until it has caught up with a leader |
 //! | the volume was rolled back | all that have other voters, once one replica notices |
 //!
-//! Zeros in the last batch of the table or of the log can look like a crash. That loss is undetected until another
+//! Zeros in the last batch of the table or of the log, or the earlier content of a reused file, can look like a crash. That loss is undetected until another
 //! member, or a store that is ahead of the log, reveals it.
 //!
 //! A damaged sole voter [stops](raft_core::replica::StopReason::SoleVoterDamaged) and keeps its files. If only its last entries may be lost, it
@@ -160,6 +161,7 @@ mod action;
 mod backlog;
 mod error;
 mod groups;
+mod heartbeats;
 mod job;
 #[doc(hidden)]
 pub mod log;
@@ -174,11 +176,11 @@ mod turns;
 pub use action::{Action, Event, Figures, GroupId, Seat};
 #[doc(hidden)]
 pub use action::{Signal, Tapped};
-pub use error::{EnterRefusal, GroupError, OpenError};
-pub use groups::{Groups, Recovery};
+pub use error::{EnterRefusal, FoundingError, GroupError, OpenError};
+pub use groups::{Founder, Groups, Recovery};
 pub use job::{Guard, Host, Job, JobKind};
 #[doc(inline)]
-pub use log::free_reserve;
+pub use log::{free_reserve, is_worth_zeros};
 pub use options::Options;
 #[doc(hidden)]
 pub use services::{Duty, Services};

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! table-<n>-a, table-<n>-b         for each replica: identity, term, vote, snapshot, head; which segments exist
-//! log-<n>                          a segment: batches of runs and heads
+//! log-<n>                          a segment: batches of runs and heads; later segments may reuse the file
 //! group-<slot>-snapshot-<serial>   a snapshot, as the journal of one group has it
 //! reserve-<n>                      space for the next segments and tables, without content
 //! ```
@@ -21,6 +21,7 @@ mod reading;
 mod recovery;
 mod reserve;
 mod scrub;
+mod segments;
 mod staging;
 mod stream;
 mod table;
@@ -32,23 +33,25 @@ use core::ops::{Range, RangeInclusive};
 
 use raft_core::journal::{Batch, Directory, DiskOp, ReadFailed, SECTOR_BYTES, read_around_bad_sectors};
 use raft_core::shared::{FirstSnapshot, SharedStart, next_epoch};
-use raft_core::{Boot, Epoch, FeatureLevel, HardState, Identity, Index, Knowledge, LogId, Span};
+use raft_core::{Boot, Configuration, Epoch, HardState, Identity, Index, Knowledge, LogId, Span};
 
 use self::collection::Collection;
-use self::frames::{CONTENT, Draft, bytes_of};
+use self::frames::{BLOCK_SECTORS, CONTENT, Draft, bytes_of};
 pub use self::layout::Slot;
 pub(crate) use self::layout::group_file;
-use self::layout::{Head, Manifest, Row, Segment, kind, segment_file, segment_seed};
+use self::layout::{Head, Manifest, Row, SegmentFile, kind};
 pub use self::reading::Reading;
 pub use self::recovery::Recovered;
 use self::reserve::Reserve;
 pub use self::reserve::free_reserve;
 pub(crate) use self::scrub::{Check, Cursor, Decay, FilesOf};
+use self::segments::SEGMENT_BYTES_MIN;
+pub use self::segments::is_worth_zeros;
 use self::staging::Staged;
 use self::stream::{Place, Stream, Unsaved};
 use self::table::Table;
-use crate::Map;
 use crate::error::OpenError;
+use crate::{Map, record};
 
 /// The writer of a directory, with an index of all live runs. A method that takes a slot panics if that has no row.
 #[derive(Debug)]
@@ -68,8 +71,9 @@ pub struct Log {
     staged: Staged,
     /// Where the records of the batch under way begin.
     under_way: Option<Place>,
-    /// Segments that no durable log needs.
-    dead: Vec<u64>,
+    /// Files that no durable log needs: those to remove, and those that the next segments can use.
+    dead: Vec<SegmentFile>,
+    spare: Vec<SegmentFile>,
     /// Damaged or missing segments. They stay while a group has a loss that nobody can repair, since the file may be put back.
     kept: Vec<u64>,
     collection: Collection,
@@ -78,6 +82,7 @@ pub struct Log {
 
 impl Log {
     fn new(manifest: Manifest, table: Table, segment_bytes: u64, batch_bytes_max: u64) -> Log {
+        let segment_bytes = segment_bytes.max(SEGMENT_BYTES_MIN);
         Log {
             segment_sectors: (segment_bytes / SECTOR_BYTES) as u32,
             batch_bytes_max: batch_bytes_max as usize,
@@ -91,6 +96,7 @@ impl Log {
             staged: Staged::default(),
             under_way: None,
             dead: Vec::new(),
+            spare: Vec::new(),
             kept: Vec::new(),
             collection: Collection::default(),
             reserve: Reserve::new(segment_bytes, batch_bytes_max),
@@ -104,8 +110,9 @@ impl Log {
             .map(|(slot, stream)| (*slot, stream.row.identity, stream.row.tag, stream.row.is_removed))
     }
 
-    /// Adds a replica. Like each change of a row, that is durable with the next batch.
-    pub fn create(&mut self, identity: Identity, tag: u64, founded_at: Option<FeatureLevel>) -> Slot {
+    /// Adds a replica, with the initial configuration if it founds its group. Like each change of a row, that is durable with the next batch.
+    pub fn create(&mut self, identity: Identity, tag: u64, mut founding: Option<Configuration>) -> Slot {
+        let founded_at = founding.take_if(|it| it.voters.len() == 1).map(|alone| alone.feature_level);
         self.manifest.last_slot.0 += 1;
         let (slot, base) = (self.manifest.last_slot, LogId::default());
         let knowledge = Knowledge { has_other_voters: founded_at.is_none(), ..Knowledge::default() };
@@ -113,6 +120,7 @@ impl Log {
             identity,
             tag,
             founded_at,
+            founding: founding.map(Box::new),
             is_removed: false,
             boot: Boot(1),
             hard_state: HardState::default(),
@@ -195,7 +203,8 @@ impl Log {
     pub(crate) fn begin_with(&mut self, slot: Slot, snapshot: FirstSnapshot) {
         let last = snapshot.1.last;
         let row = self.clear(slot, last);
-        (row.snapshot, row.founded_at, row.is_removed) = (Some(Box::new(snapshot)), None, false);
+        (row.snapshot, row.is_removed) = (Some(Box::new(snapshot)), false);
+        (row.founded_at, row.founding) = (None, None);
         row.hard_state = HardState { term: last.term, ..HardState::default() };
         row.head.knowledge = Knowledge { commit: last.index, ..Knowledge::default() };
         self.streams[&slot].is_lost = false;
@@ -264,15 +273,12 @@ impl Log {
         }
         let (mut ops, has_records) = (Vec::new(), self.draft.len() > 0);
         if has_records {
-            self.draft.push_value(kind::SLOTS, &slots);
-            self.draft.pad();
-            self.draft.push_value(kind::SLOTS, &slots);
-            self.make_room(&mut ops);
+            self.end_draft(&slots, &mut ops);
         }
         if self.is_table_due || !self.dead.is_empty() {
             self.write_table(&mut ops);
             // A file that a crash brings back is in no manifest, and the next start removes it.
-            ops.extend(self.dead.drain(..).map(|number| DiskOp::Remove { file: segment_file(number) }));
+            ops.extend(self.dead.drain(..).map(|file| DiskOp::Remove { file: file.name() }));
         }
         let start = if has_records {
             self.write_draft(&mut ops)
@@ -283,32 +289,28 @@ impl Log {
         self.under_way.map(|_| Batch { ops })
     }
 
-    /// Begins a segment, if the draft needs one. It exists before the table names it.
-    fn make_room(&mut self, ops: &mut Vec<DiskOp>) {
-        let (usual, needed, manifest) =
-            (self.next_segment_sectors(), self.draft.sectors(), &mut self.manifest);
-        if manifest.is_open && manifest.segments.last().is_some_and(|last| last.used + needed <= last.sectors)
-        {
-            return;
-        }
-        manifest.last_segment += 1;
-        let (number, sectors) = (manifest.last_segment, usual.max(needed));
-        manifest.segments.push(Segment { number, sectors, used: 0, live: 0 });
-        (manifest.is_open, self.is_table_due) = (true, true);
-        self.reserve.release(bytes_of(sectors), ops);
-        ops.push(DiskOp::Create { file: segment_file(number), bytes: bytes_of(sectors) });
-        ops.push(DiskOp::Sync { file: segment_file(number) });
-        ops.push(DiskOp::SyncDirectory);
+    /// Lists the slots twice, the second time at the start of a block, and begins a segment if the draft needs one.
+    fn end_draft(&mut self, slots: &[Slot], ops: &mut Vec<DiskOp>) {
+        let list = self.draft.push(kind::SLOTS, |out| record::encode(slots, out));
+        let (sectors, list_sectors) = (self.draft.sectors(), list.len().div_ceil(CONTENT) as u32);
+        let next_block = |start: u32| (start + sectors).next_multiple_of(BLOCK_SECTORS);
+        let open = self.open_segment().filter(|open| next_block(open.used) + list_sectors <= open.sectors);
+        let start = open.map(|open| open.used).unwrap_or_else(|| {
+            self.begin_segment(next_block(0) + list_sectors, ops);
+            0
+        });
+        self.draft.pad_to(next_block(start) - start);
+        self.draft.push_value(kind::SLOTS, &slots);
     }
 
     /// Returns where the batch begins.
     fn write_draft(&mut self, ops: &mut Vec<DiskOp>) -> Place {
         let open = self.manifest.segments.last_mut().expect("a segment has room");
-        let (segment, start) = (open.number, open.used);
+        let (segment, file, start) = (open.number, open.file(), open.used);
         open.used += self.draft.sectors();
-        let bytes = self.draft.finish(segment_seed(self.manifest.owner, segment), start);
-        ops.push(DiskOp::Write { file: segment_file(segment), offset: bytes_of(start), bytes });
-        ops.push(DiskOp::Sync { file: segment_file(segment) });
+        let bytes = self.draft.finish(file.seed(self.manifest.owner), start);
+        ops.push(DiskOp::Write { file: file.name(), offset: bytes_of(start), bytes });
+        ops.push(DiskOp::Sync { file: file.name() });
         let placed = |place: Place| Place { segment, at: start * CONTENT as u32 + place.at, ..place };
         self.collection.places().for_each(|place| *place = placed(*place));
         self.place_staged(&placed);
@@ -325,14 +327,7 @@ impl Log {
         // A segment that was made longer for one batch is full. Only a closed one can be freed.
         self.manifest.is_open &=
             self.manifest.segments.last().is_some_and(|last| last.sectors <= self.segment_sectors);
-        self.dead = self.take_dead_segments();
-    }
-
-    /// What has freed them is durable, or is in the same batch of the table that drops them.
-    fn take_dead_segments(&mut self) -> Vec<u64> {
-        let closed = self.manifest.closed().len();
-        let is_dead = |segment: &mut Segment| segment.live == 0 && !self.kept.contains(&segment.number);
-        self.manifest.segments.extract_if(..closed, is_dead).map(|segment| segment.number).collect()
+        self.retire_dead_segments();
     }
 
     /// Frees the spare capacity of a group's index.
@@ -361,12 +356,6 @@ impl Log {
         })
     }
 
-    /// Bytes of all segments.
-    #[must_use]
-    pub fn file_bytes(&self) -> u64 {
-        self.manifest.segments.iter().map(|segment| bytes_of(segment.sectors)).sum()
-    }
-
     /// Checks what must hold between two batches.
     ///
     /// # Errors
@@ -393,26 +382,6 @@ impl Log {
 impl Place {
     fn in_draft(bytes: Range<usize>) -> Place {
         Place { segment: 0, at: bytes.start as u32, bytes: bytes.len() as u32 }
-    }
-}
-
-impl Manifest {
-    fn closed(&self) -> &[Segment] {
-        &self.segments[..self.segments.len().saturating_sub(usize::from(self.is_open))]
-    }
-
-    fn segment(&mut self, number: u64) -> Option<&mut Segment> {
-        self.segments.iter_mut().rfind(|segment| segment.number == number)
-    }
-
-    fn keep(&mut self, place: Place) {
-        self.segment(place.segment).expect("a live run has its segment").live += u64::from(place.bytes);
-    }
-
-    fn free(&mut self, place: Place) {
-        if place.segment != 0 {
-            self.segment(place.segment).expect("a live run has its segment").live -= u64::from(place.bytes);
-        }
     }
 }
 

@@ -49,7 +49,9 @@ pub struct Options {
     pub replica: ReplicaConfig,
     /// The maximum number of replicas on this node.
     pub groups_max: usize,
-    /// The size of one segment file of the shared log, which must be a multiple of 512.
+    /// The size of one segment file of the shared log, which must be a multiple of 512. A size below 32 KiB counts as 32 KiB.
+    ///
+    /// While the log is being written and the disk is not low, up to 16 files that it no longer needs are kept for reuse.
     ///
     /// Keep it above `unsynced_bytes_max`. On a full disk the log has a reserve of only two segments, and a burst of
     /// writes that exceeds the reserve stops the node. Another program, or a store, that immediately takes all freed

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use crate::action::GroupId;
 use crate::backlog::Backlog;
 use crate::error::EnterRefusal;
+use crate::heartbeats::{Beat, Heartbeats};
 use crate::options::Options;
 use crate::record;
 
@@ -73,6 +74,10 @@ pub(crate) enum Note {
     Answer(u64, Answer),
     /// It no longer wants to be a voter.
     Withdraw,
+    /// Its configuration does not name the replica that has said [`Note::Leaderless`].
+    Stranger,
+    /// It is a founder of the group, and runs for the first time.
+    Founder { wants_greeting: bool },
 }
 
 /// The request of a newcomer: see `groups/entering.rs`.
@@ -142,6 +147,7 @@ struct Peer {
     backlog: Backlog,
     /// `pushed` after the last record of the backlog that has entered the link.
     released: u64,
+    heartbeats: Heartbeats,
 }
 
 #[derive(Debug, Default)]
@@ -194,6 +200,7 @@ impl Peers {
                     mark: (Instant(0), 0),
                     backlog: Backlog::default(),
                     released: 0,
+                    heartbeats: Heartbeats::default(),
                 });
             }
         }
@@ -212,6 +219,7 @@ impl Peers {
             peer.heard.take_if(|heard| now.since(*heard) >= self.timeout);
             if !peer.is_present {
                 peer.backlog = Backlog::default();
+                peer.heartbeats.forget();
             }
             let is_congested = peer.review_queue(now, self.timeout.0 / 3);
             self.is_congested |= peer.is_present && (is_congested || peer.said.is_congested);
@@ -255,7 +263,17 @@ impl Peers {
             Message::SnapshotChunk(_) => SNAPSHOTS,
             _ => CONTROL,
         };
-        self.push(envelope.to.id, envelope.cluster, lane, ENVELOPE, |out| append_envelope(envelope, out));
+        let (to, write) = (envelope.to.id, |out: &mut Vec<u8>| append_envelope(envelope, out));
+        let held = Beat::of(envelope).and_then(|beat| {
+            self.peers.iter_mut().find(|peer| peer.id == to && peer.is_present)?.heartbeats.hold(beat)
+        });
+        match held {
+            Some(record) => {
+                record::push(record, ENVELOPE, write);
+                self.messages_sent += 1;
+            }
+            None => self.push(to, envelope.cluster, lane, ENVELOPE, write),
+        }
     }
 
     pub(crate) fn send_note(&mut self, to: NodeId, group: GroupId, own: Incarnation, note: Note) {
@@ -298,9 +316,8 @@ impl Peers {
             if peer.backlog.bytes < LINK_BYTES {
                 peer.backlog.push(group, record);
             }
-        } else if peer.bundles[lane].len() >= BUNDLE_BYTES {
-            let next = Vec::with_capacity(BUNDLE_BYTES + BUNDLE_BYTES / 8);
-            peer.pushed += enqueue(&mut peer.link, lane, mem::replace(&mut peer.bundles[lane], next));
+        } else {
+            peer.end_full_bundle(lane);
         }
     }
 
@@ -309,11 +326,8 @@ impl Peers {
         for _ in 0..self.peers.len() {
             self.turn %= self.peers.len();
             let peer = &mut self.peers[self.turn];
-            for (lane, bundle) in peer.bundles.iter_mut().enumerate().filter(|(_, bundle)| !bundle.is_empty())
-            {
-                peer.pushed += enqueue(&mut peer.link, lane, bundle.clone());
-                bundle.clear();
-            }
+            peer.end_bundles();
+            peer.release_heartbeats();
             peer.release_backlog();
             if peer.link.poll_datagram(now, &mut self.datagram) {
                 return Some((peer.id, &self.datagram));
@@ -353,6 +367,43 @@ impl Peers {
 }
 
 impl Peer {
+    fn enqueue(&mut self, lane: usize, bundle: Vec<u8>) {
+        let before = self.link.figures().queue_bytes;
+        self.link.send(Some(lane), bundle);
+        self.pushed += self.link.figures().queue_bytes.saturating_sub(before);
+        if lane == CONTROL {
+            self.heartbeats.note_bundle();
+        }
+    }
+
+    #[inline]
+    fn end_full_bundle(&mut self, lane: usize) {
+        if self.bundles[lane].len() >= BUNDLE_BYTES {
+            let full =
+                mem::replace(&mut self.bundles[lane], Vec::with_capacity(BUNDLE_BYTES + BUNDLE_BYTES / 8));
+            self.enqueue(lane, full);
+        }
+    }
+
+    fn end_bundles(&mut self) {
+        for lane in 0..SharedLink::LANES {
+            if !self.bundles[lane].is_empty() {
+                self.enqueue(lane, self.bundles[lane].clone());
+                self.bundles[lane].clear();
+            }
+        }
+    }
+
+    fn release_heartbeats(&mut self) {
+        let Some(records) = self.heartbeats.release(self.link.unsent(CONTROL)) else { return };
+        for record in records {
+            self.heartbeats.note_record();
+            self.bundles[CONTROL].extend_from_slice(&record);
+            self.end_full_bundle(CONTROL);
+        }
+        self.end_bundles();
+    }
+
     /// Keeps about two windows of the backlog in the link, so that it never runs dry.
     fn release_backlog(&mut self) {
         while self.backlog.bytes > 0 {
@@ -361,7 +412,9 @@ impl Peer {
             if self.released > acknowledged + 2 * window_bytes {
                 return;
             }
-            self.pushed += self.backlog.pop().map_or(0, |record| enqueue(&mut self.link, ENTRIES, record));
+            if let Some(record) = self.backlog.pop() {
+                self.enqueue(ENTRIES, record);
+            }
             self.released = self.pushed;
         }
     }
@@ -385,13 +438,6 @@ impl Peer {
         record::push(&mut bytes, PING, |out| record::encode(&self.told, out));
         self.link.send(None, bytes);
     }
-}
-
-/// Returns by how much the queue has grown, as the link counts.
-fn enqueue(link: &mut SharedLink, lane: usize, bundle: Vec<u8>) -> u64 {
-    let before = link.figures().queue_bytes;
-    link.send(Some(lane), bundle);
-    link.figures().queue_bytes.saturating_sub(before)
 }
 
 fn unpack(

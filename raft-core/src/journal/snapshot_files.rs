@@ -48,6 +48,11 @@ impl SnapshotFiles {
         SnapshotFiles { last_serial, incoming: incoming.map(Box::new), ..SnapshotFiles::default() }
     }
 
+    #[cfg(feature = "groups")]
+    pub(super) fn resume(&mut self, incoming: Incoming) {
+        self.incoming = Some(Box::new(incoming));
+    }
+
     pub(super) fn next_serial(&mut self) -> u64 {
         self.last_serial += 1;
         self.last_serial

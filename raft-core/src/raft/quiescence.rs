@@ -166,7 +166,7 @@ impl Node {
         (self.is_wanted || (self.config.quiescence && depends())) && !self.is_recalling()
     }
 
-    fn send_wake(&mut self, to: Member) {
+    pub(super) fn send_wake(&mut self, to: Member) {
         let to = Sender { member: to, boot: Boot(0) };
         self.hold(self.durability.nothing(), &to, Message::Wake(Wake { term: self.hard_state.term }));
     }

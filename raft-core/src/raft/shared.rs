@@ -87,6 +87,18 @@ impl Raft {
         self.role.expect_follower().election_deadline = self.node.random_deadline();
     }
 
+    /// A member that has never run has made no promise, so it needs no rollback check, and may vote at once.
+    pub(crate) fn begin_as_founder(&mut self) {
+        (self.node.recall, self.node.leader_heard) = (None, None);
+    }
+
+    pub(crate) fn ask_membership(&mut self, now: Instant, other: Member) {
+        self.node.advance(now);
+        if self.node.stopped.is_none() && !self.is_silent() {
+            self.node.send_wake(other);
+        }
+    }
+
     /// A follower without a leader campaigns at a random moment within `spread` after its promises have ended.
     pub(crate) fn campaign_early(&mut self, spread: Span) {
         let node = &mut self.node;

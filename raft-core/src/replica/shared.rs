@@ -13,7 +13,7 @@ use crate::heard::Knowledge;
 use crate::journal::SharedWrite;
 use crate::load::{LoadRequest, Loaded};
 use crate::raft::shared::AfterSync;
-use crate::types::{Index, Instant, LogId, NodeId, Span};
+use crate::types::{Index, Instant, LogId, Member, NodeId, Span};
 
 /// A leader that is short of memory remembers so many forwards of each peer. Each one takes about so many bytes.
 const DECISIONS_KEPT: usize = 64;
@@ -34,6 +34,17 @@ impl<S: StateMachine> Replica<S> {
     pub fn pass_silence(&mut self, silence: Span) {
         self.now = self.now.plus(silence);
         self.raft.pass_silence(silence);
+    }
+
+    /// Call it before any event, if this member has founded its group in this process.
+    pub fn begin_as_founder(&mut self) {
+        self.raft.begin_as_founder();
+    }
+
+    /// Asks a member, which this one need not know, whether this one has been removed.
+    pub fn ask_membership(&mut self, now: Instant, other: Member) {
+        self.advance(now);
+        self.raft.ask_membership(now, other);
     }
 
     /// Starts an election before the usual timeout, at a random moment within `spread`, unless a leader is known.

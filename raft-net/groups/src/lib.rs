@@ -114,5 +114,7 @@ pub use states::{Machine, States};
 pub use verify::{Verified, back_up, verify};
 
 // With these, a program needs no further dependency.
-pub use raft_groups::{EnterRefusal, Event, Figures, GroupError, GroupId, OpenError, Options, Seat};
+pub use raft_groups::{
+    EnterRefusal, Event, Figures, Founder, FoundingError, GroupError, GroupId, OpenError, Options, Seat,
+};
 pub use raft_net;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use std::{fmt, mem};
 
 use raft_core::{Member, NodeId};
-use raft_groups::{Figures, GroupError, GroupId, Groups, Seat};
+use raft_groups::{Figures, Founder, GroupError, GroupId, Groups, Seat};
 use raft_net::transport::{Noise, Transport};
 use raft_net::{LinkFigures, Node, StopReason};
 use tokio::time::{sleep, timeout};
@@ -124,6 +124,47 @@ impl<S: Machine> GroupNode<S> {
         Ok(self.group(founded.await?.0))
     }
 
+    /// Offers this node as a voter of a group that [`found_together`](GroupNode::found_together) will create. The offer
+    /// is valid for one group, and only until this node restarts.
+    pub async fn new_founder(&self) -> Result<Founder, CallError> {
+        self.0.call(Effect::None, |engine| Ok(engine.groups.new_founder())).await
+    }
+
+    /// Creates this node's replica of a group that has several voters from the start, and returns when that replica is
+    /// durable. Make the call at the node of each founder, with the same list. Each call returns the same group, and the
+    /// first founder becomes its leader.
+    ///
+    /// Unlike a group from [`found`](GroupNode::found), this group never holds a command that only one node has. It
+    /// works once a majority of the founders has made the call. Replace a founder that cannot make it like any lost
+    /// member, with [`enter`](GroupNode::enter).
+    ///
+    /// ```
+    /// use raft_net_groups::{CallError, GroupNode, Machine};
+    ///
+    /// /// A service sends the founders to its other nodes with serde.
+    /// async fn create_shard<S: Machine>(nodes: &[GroupNode<S>], shard: u64) -> Result<(), CallError> {
+    ///     let mut founders = Vec::new();
+    ///     for node in nodes {
+    ///         founders.push(node.new_founder().await?);
+    ///     }
+    ///     for node in nodes {
+    ///         node.found_together(&founders, shard).await?;
+    ///     }
+    ///     Ok(())
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    /// [`GroupError::Founding`] if the list is invalid or this node's offer has expired, [`GroupError::Exists`] if the
+    /// call is repeated, and the errors of [`found`](GroupNode::found).
+    pub async fn found_together(&self, founders: &[Founder], tag: u64) -> Result<Group<S>, CallError> {
+        let (_turn, founders) = (self.0.turns.acquire().await, founders.to_vec());
+        let founded = self.0.await_event(self.0.catch_up_timeout(), move |groups, now| {
+            Ok((groups.found_together(now, &founders, tag)?, Awaited::Started))
+        });
+        Ok(self.group(founded.await?.0))
+    }
+
     /// Creates an empty replica of an existing group, without making it a member. Pass the result to the `add_learner`
     /// or `add_member` of a client, or to [`Group::change_membership`]. For a voter, prefer [`enter`](GroupNode::enter),
     /// which does both steps. If your state machine has a `digest`, `enter` also checks that the new replica started
@@ -210,7 +251,7 @@ impl<S: Machine> GroupNode<S> {
     ///
     /// # Errors
     /// - [`GroupError::StillMember`] if the replica does not learn within four election timeouts that it has left. A
-    ///   replica that abstains from voting after disk damage, or that knows none of the current members, cannot learn
+    ///   replica that abstains from voting after disk damage, or whose group has no other replica left, cannot learn
     ///   that. Check the membership at the leader, and use [`force_remove`](GroupNode::force_remove).
     /// - [`GroupError::Unknown`] if this node has no replica of the group, for example because it is already removed.
     /// - [`GroupError::Stopped`] if the replica has stopped. Use [`force_remove`](GroupNode::force_remove) instead.

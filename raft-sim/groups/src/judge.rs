@@ -11,9 +11,7 @@ use std::sync::Weak;
 
 use raft_core::message::{Envelope, Message, SnapshotChunk, VoteDecision};
 use raft_core::replica::{SessionId, StopReason, Ticket, Time};
-use raft_core::{
-    Configuration, FeatureLevel, Incarnation, Index, LogId, Member, NodeId, Severity, Violation,
-};
+use raft_core::{Configuration, Incarnation, Index, LogId, Member, NodeId, Severity, Violation};
 use raft_groups::{EnterRefusal, Event, GroupId, Tapped};
 use raft_sim_oracles::failure::Breach;
 use raft_sim_oracles::oracle::{self, Oracles};
@@ -119,12 +117,18 @@ impl Judge {
         Judge { groups: Vec::new(), numbers: BTreeMap::new(), disks: vec![DiskRecord::default(); nodes] }
     }
 
-    /// A node has founded or joined a group.
-    pub(crate) fn created(&mut self, env: &mut Env, node: usize, id: GroupId, member: Member) {
+    /// A node has founded or joined a group. The first call for a group names its founders.
+    pub(crate) fn created(
+        &mut self,
+        env: &mut Env,
+        node: usize,
+        id: GroupId,
+        member: Member,
+        founders: &[Member],
+    ) {
         let number = *self.numbers.entry(id).or_insert(self.groups.len());
         if number == self.groups.len() {
-            let founding =
-                Configuration { feature_level: FeatureLevel::LATEST, ..Configuration::of_voters([member]) };
+            let founding = Configuration::of_voters(founders.iter().copied().chain([member]));
             let nobody = vec![Member { id: NodeId(0), incarnation: Incarnation(0) }; self.disks.len()];
             let (oracles, seats) = (Oracles::new(&founding, &nobody), nobody.iter().map(|_| None).collect());
             self.groups.push(GroupRecord {

@@ -21,6 +21,7 @@ const ROW: u8 = 3;
 const HEAD: u8 = 4;
 const RUN: u8 = 5;
 const SLOTS: u8 = 6;
+const LAPS: u8 = 8;
 
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Row {
@@ -43,9 +44,24 @@ struct Manifest {
     owner: Member,
     _last_slot: u64,
     _last_segment: u64,
-    /// The number of each, its sectors, and those whose heads the table has.
-    segments: Vec<(u64, usize, usize)>,
+    segments: Vec<Segment>,
     is_open: bool,
+}
+
+#[derive(Clone, Copy, Default, Deserialize)]
+struct Segment {
+    number: u64,
+    _sectors: usize,
+    /// The table has the heads of so many sectors.
+    used: usize,
+    #[serde(skip)]
+    lap: u64,
+}
+
+impl Segment {
+    fn file(&self) -> String {
+        format!("log-{:020}", self.number - self.lap)
+    }
 }
 
 #[derive(Clone)]
@@ -84,10 +100,10 @@ impl Medium {
     pub(crate) fn read(disk: &VirtualDisk) -> Medium {
         let mut medium = Medium::default();
         medium.follow_table(disk);
-        for (number, _, used) in medium.manifest.clone().into_iter().flat_map(|it| it.segments) {
-            medium.log = (number, used);
-            let records = medium.segment(number, disk.durable(&segment_name(number))).records();
-            for record in records.iter().filter(|record| record.kind == RUN && record.sector < used) {
+        for segment in medium.segments().to_vec() {
+            medium.log = (segment.number, segment.used);
+            let records = medium.view(segment, disk.durable(&segment.file())).records();
+            for record in records.iter().filter(|record| record.kind == RUN && record.sector < segment.used) {
                 medium.take(record);
             }
         }
@@ -102,23 +118,45 @@ impl Medium {
         }
         let copies = ['a', 'b'].map(|copy| disk.durable(&format!("table-{newest:020}-{copy}")));
         let records;
-        (records, self.table.1) = File(copies, newest).stretch(self.table.1);
+        (records, self.table.1) = File { copies, seed: newest, lap: 0 }.stretch(self.table.1);
         records.iter().filter_map(|record| self.take(record)).collect()
     }
 
     /// The same for the open segment.
     pub(crate) fn follow_log(&mut self, disk: &VirtualDisk) -> Vec<u64> {
         let open = self.manifest.as_ref().filter(|it| it.is_open).and_then(|it| it.segments.last());
-        let Some(&(number, ..)) = open else { return Vec::new() };
+        let Some(&segment @ Segment { number, .. }) = open else { return Vec::new() };
         let start = if self.log.0 == number { self.log.1 } else { 0 };
-        let (records, end) = self.segment(number, disk.durable(&segment_name(number))).stretch(start);
+        let (records, end) = self.view(segment, disk.durable(&segment.file())).stretch(start);
         self.log = (number, end);
         records.iter().filter_map(|record| self.take(record)).collect()
     }
 
-    fn segment<'a>(&self, number: u64, bytes: Option<&'a [u8]>) -> File<'a> {
-        let words = self.manifest.as_ref().map(|it| [it.owner.id.0, it.owner.incarnation.0, number]);
-        File([bytes, None], xxh3_64(words.unwrap_or_default().map(u64::to_le_bytes).as_flattened()))
+    fn segments(&self) -> &[Segment] {
+        self.manifest.as_ref().map_or(&[], |it| &it.segments)
+    }
+
+    /// The segment that a file of the log holds, as far as the table says.
+    fn segment_in(&self, file: &str) -> Option<Segment> {
+        let unlisted = Segment { number: number_in(file, "log-")?, ..Segment::default() };
+        Some(self.segments().iter().copied().find(|it| it.file() == file).unwrap_or(unlisted))
+    }
+
+    fn view<'a>(&self, Segment { number, lap, .. }: Segment, bytes: Option<&'a [u8]>) -> File<'a> {
+        let words = self.manifest.as_ref().map(|it| [it.owner.id.0, it.owner.incarnation.0, number - lap]);
+        let seed = xxh3_64(words.unwrap_or_default().map(u64::to_le_bytes).as_flattened());
+        File { copies: [bytes, None], seed, lap }
+    }
+
+    /// The file of the newest segment.
+    pub(crate) fn last_file(&self) -> Option<String> {
+        self.segments().last().map(Segment::file)
+    }
+
+    /// The last sector of any file that is not blank.
+    pub(crate) fn last_written(&self, file: &str, bytes: &[u8]) -> Option<usize> {
+        let view = self.view(self.segment_in(file).unwrap_or_default(), Some(bytes));
+        (0..bytes.len().div_ceil(SECTOR)).rfind(|sector| !view.is_blank(*sector))
     }
 
     /// Returns the slot whose row has changed.
@@ -126,6 +164,10 @@ impl Medium {
         let body = &mut &record.body[..];
         match record.kind {
             MANIFEST => self.manifest = Some(next(body)),
+            LAPS => {
+                let segments = self.manifest.iter_mut().flat_map(|it| &mut it.segments);
+                segments.zip(next::<Vec<u64>>(body)).for_each(|(segment, lap)| segment.lap = lap);
+            }
             ROW => {
                 let (slot, row): (u64, Option<Row>) = next(body);
                 self.rows.remove(&slot);
@@ -193,24 +235,22 @@ impl Medium {
             .entries
             .iter()
             .filter(|((slot, id), kept)| !taken.insert((*slot, kept.previous)) && is_needed(slot, id));
-        later.map(|(_, kept)| (segment_name(kept.place.0), kept.place.1)).collect()
+        let file = |number| self.segments().iter().find(|it| it.number == number).map(Segment::file);
+        later.filter_map(|(_, kept)| Some((file(kept.place.0)?, kept.place.1))).collect()
     }
 
     /// Whom it hits that a file had some bytes, and now has others.
     pub(crate) fn harm(&self, file: &str, before: &[u8], after: Option<&[u8]>) -> Harm {
         let mut harm = Harm { hit: number_in(file, "group-").into_iter().collect(), ..Harm::default() };
-        let (Some(number), Some(manifest)) = (number_in(file, "log-"), &self.manifest) else { return harm };
+        let (Some(segment), Some(manifest)) = (self.segment_in(file), &self.manifest) else { return harm };
         // The table has no heads from this sector on.
         let tail = match manifest.segments.last() {
-            Some((last, _, used)) if *last == number && manifest.is_open => *used,
-            Some((last, ..)) if *last >= number => usize::MAX,
+            Some(last) if last.number == segment.number && manifest.is_open => last.used,
+            Some(last) if last.number >= segment.number => usize::MAX,
             Some(_) | None => 0,
         };
-        let (old, new) =
-            (self.segment(number, Some(before)).records(), self.segment(number, after).records());
-        let is_blank = |sector: usize| {
-            after.and_then(|bytes| bytes.chunks(SECTOR).nth(sector)).is_some_and(|it| it == [0; SECTOR])
-        };
+        let (earlier, later) = (self.view(segment, Some(before)), self.view(segment, after));
+        let (old, new, is_blank) = (earlier.records(), later.records(), |sector| later.is_blank(sector));
         let mut hits_all = tail != usize::MAX && after.is_none_or(|after| after.len() < before.len());
         for record in &old {
             let (body, is_lost, is_in_tail) =
@@ -234,8 +274,7 @@ impl Medium {
             }
         }
         // Damage to a sector that a crash has left unwritten makes a torn batch look like a damaged one.
-        let sectors = before.chunks(SECTOR).enumerate().skip(tail);
-        for (sector, _) in sectors.filter(|(at, old)| *old == [0; SECTOR] && !is_blank(*at)) {
+        for sector in (tail..before.len() / SECTOR).filter(|at| earlier.is_blank(*at) && !is_blank(*at)) {
             match new.iter().find(|it| it.kind == SLOTS && it.batch.contains(&sector)) {
                 Some(list) => harm.hit.extend(next::<Vec<u64>>(&mut &list.body[..])),
                 None => hits_all = true,
@@ -255,10 +294,6 @@ fn next<T: DeserializeOwned>(bytes: &mut &[u8]) -> T {
     let value;
     (value, *bytes) = postcard::take_from_bytes(bytes).expect("an intact record has the documented format");
     value
-}
-
-fn segment_name(number: u64) -> String {
-    format!("log-{number:020}")
 }
 
 /// The number in the name of a file of this kind.

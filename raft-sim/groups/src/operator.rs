@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use raft_core::journal::StopMarker;
 use raft_core::{Configuration, Member, Target};
-use raft_groups::{GroupId, Groups};
+use raft_groups::{Founder, GroupId, Groups};
 use raft_node::{Amendment, Ask};
 
 use crate::cluster::{Cluster, Purpose};
@@ -21,6 +21,8 @@ pub(crate) struct Operator {
     /// When a replica was asked to enter: the starts of its node, and its calls that have ended. One more of either ends that wish.
     asked: BTreeMap<Member, (u64, u64)>,
     restarts: BTreeMap<Member, u32>,
+    /// By group, if it has several.
+    founders: BTreeMap<usize, Vec<Founder>>,
     /// It repairs and moves nothing meanwhile.
     pub(crate) is_away: bool,
 }
@@ -80,14 +82,36 @@ impl Operator {
         }
     }
 
-    /// Founds a group that is to have so many replicas.
+    /// Founds a group that is to have so many replicas. Every other group begins with all of them whose nodes are up.
     pub(crate) fn found(&mut self, cluster: &mut Cluster<'_>, node: usize, size: usize) {
         let (nodes, group) = (cluster.nodes(), self.wanted.len());
-        if let Some(Ok(id)) = cluster.call(node, |groups, now| groups.found(now, group as u64)) {
-            self.wanted.push((node..node + size).map(|node| node % nodes).collect());
+        let wanted = Vec::from_iter((node..node + size.min(nodes)).map(|node| node % nodes));
+        if group % 2 == 1 && wanted.len() > 1 {
+            let offer = |node: &usize| cluster.call(*node, |groups, _| groups.new_founder());
+            self.founders.insert(group, wanted.iter().filter_map(offer).collect());
+            if self.found_together(cluster, group, node) {
+                // The last of three or more founders may come a round later, after a restart of its node, or not at all.
+                let prompt = wanted.len() - usize::from(wanted.len() > 2 && group % 4 == 3);
+                wanted[1..prompt].iter().for_each(|node| _ = self.found_together(cluster, group, *node));
+                self.wanted.push(wanted.into_iter().collect());
+            } else {
+                self.founders.remove(&group);
+            }
+        } else if let Some(Ok(id)) = cluster.call(node, |groups, now| groups.found(now, group as u64)) {
+            self.wanted.push(wanted.into_iter().collect());
             created(cluster, node, id);
             cluster.env.note(group, node, "operator: founds a group");
         }
+    }
+
+    /// The operator makes this call whenever a node lacks its replica, also after a removal. Returns whether it has created one.
+    fn found_together(&self, cluster: &mut Cluster<'_>, group: usize, node: usize) -> bool {
+        let Some(founders) = self.founders.get(&group) else { return false };
+        let founded = cluster.call(node, |groups, now| groups.found_together(now, founders, group as u64));
+        let Some(Ok(id)) = founded else { return false };
+        created_with(cluster, node, id, &Vec::from_iter(founders.iter().map(Founder::member)));
+        cluster.env.note(group, node, "operator: founds a group with several voters");
+        true
     }
 
     pub(crate) fn grow(&mut self, group: usize, node: usize) {
@@ -132,6 +156,11 @@ impl Operator {
             let record = &cluster.judge.groups[group];
             if record.is_void || record.seats.iter().all(Option::is_none) {
                 self.wanted[group].clear();
+            }
+            for node in self.wanted[group].iter().copied() {
+                if cluster.judge.seat(group, node).is_none() {
+                    self.found_together(cluster, group, node);
+                }
             }
             (0..cluster.nodes()).for_each(|node| self.mend(cluster, group, node));
             if !self.is_placed(cluster, group) {
@@ -254,8 +283,18 @@ fn enter(cluster: &mut Cluster<'_>, group: usize, node: usize, instead_of: Optio
 }
 
 pub(crate) fn created(cluster: &mut Cluster<'_>, node: usize, id: GroupId) {
+    created_with(cluster, node, id, &[]);
+}
+
+fn created_with(cluster: &mut Cluster<'_>, node: usize, id: GroupId, founders: &[Member]) {
     let seat = cluster.call(node, |groups, _| groups.seats().find(|seat| seat.group == id)).flatten();
-    cluster.judge.created(&mut cluster.env, node, id, seat.expect("a new replica has a seat").member);
+    cluster.judge.created(
+        &mut cluster.env,
+        node,
+        id,
+        seat.expect("a new replica has a seat").member,
+        founders,
+    );
 }
 
 /// Also clears the recorded stops of the node's replicas.

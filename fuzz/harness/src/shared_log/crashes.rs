@@ -10,7 +10,8 @@ use super::{Models, World, contents, letter};
 use crate::disk::{Model, SECTOR};
 
 pub(super) const OWNER: Member = Member { id: NodeId(1), incarnation: Incarnation(2) };
-pub(super) const SEGMENT_BYTES: u64 = 8 << 10;
+pub(super) const SEGMENT_BYTES: u64 = 32 << 10;
+const BLOCK_SECTORS: usize = 8;
 const BATCH_BYTES: u64 = 1 << 10;
 /// See [`crash`].
 const WAYS: u8 = 3;
@@ -97,10 +98,11 @@ impl World<'_> {
     /// A file, and one of its written sectors or the one after them.
     fn pick(&self, file: u8, sector: u8) -> (String, usize) {
         let files = view(&self.disk);
-        // The last segment comes right before the tables.
-        let back = if file < 128 { 2 } else { usize::from(file) };
-        let (name, bytes) = files.iter().nth_back(back % files.len()).expect("there is a table");
-        let written = bytes.chunks(SECTOR).rposition(|sector| sector != [0; SECTOR]).unwrap_or(0);
+        let last = files.iter().find(|(name, _)| file < 128 && **name == self.tail.file);
+        let any = files.iter().nth_back(usize::from(file) % files.len());
+        let (name, bytes) = last.or(any).expect("there is a table");
+        let used = bytes.chunks(SECTOR).rposition(|sector| sector != [0; SECTOR]).unwrap_or(0);
+        let written = if last.is_some() { self.tail.end - 1 } else { used };
         ((*name).to_owned(), usize::from(sector) % (written + 2).min(bytes.len() / SECTOR).max(1))
     }
 
@@ -112,7 +114,11 @@ impl World<'_> {
         }
         let (name, sector) = self.pick(file, sector);
         let bytes = self.disk.read(&name).expect("it is listed").to_vec();
-        for sector in sector..sector + if how == 1 { 8 } else { 1 } {
+        let (first, count) =
+            if how == 1 { (sector - sector % BLOCK_SECTORS, BLOCK_SECTORS) } else { (sector, 1) };
+        let is_recycled = self.tail.is_recycled && name == self.tail.file;
+        self.count("damage beside old sectors", usize::from(is_recycled));
+        for sector in first..first + count {
             self.disk.rot(&name, sector as u64, &mut |bytes| {
                 if how == 0 { bytes.fill(0) } else { bytes[2 * usize::from(luck)] ^= 1 }
             });
@@ -126,10 +132,11 @@ impl World<'_> {
         for ((slot, found), model) in found.into_iter().zip(kept.values_mut()) {
             let is_hit = hit.contains(&slot);
             check_rest(&found, model, is_hit);
-            let near = &bytes[sector.saturating_sub(1) * SECTOR..bytes.len().min((sector + 2) * SECTOR)];
+            let near =
+                &bytes[first.saturating_sub(1) * SECTOR..bytes.len().min((first + count + 1) * SECTOR)];
             assert!(
-                !is_hit || how == 1 || how == 2 || near.windows(8).any(|it| it == [letter(slot); 8]),
-                "the sector has nothing of {slot:?}"
+                !is_hit || how == 2 || near.windows(8).any(|it| it == [letter(slot); 8]),
+                "the damage has nothing of {slot:?}"
             );
             (model.hard_state, model.base, model.log) = (found.hard_state, found.base, found.log);
         }

@@ -13,5 +13,5 @@ fn long_no_crash_loses_anything_and_damage_hits_only_its_groups() {
         play(&input, seed % 20 == 0, &mut counts);
     }
     println!("{counts:?}");
-    assert!(counts.len() == 7 && counts.values().all(|count| *count >= 10));
+    assert!(counts.len() == 9 && counts.values().all(|count| *count >= 10));
 }

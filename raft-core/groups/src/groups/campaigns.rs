@@ -6,7 +6,6 @@
 //!
 //! | which member | why |
 //! |---|---|
-//! | the founder of a new group | nobody else can lead |
 //! | the last leader | it knows that the group has lost its leader |
 //! | one whose last leader is absent | that leader cannot campaign |
 //! | one that must refuse a candidate with an older log | that candidate may be unable to win |
@@ -21,22 +20,11 @@ use super::group::Group;
 use super::lifecycle::Phase;
 use super::node::Node;
 
-/// What is known about a replica that has not yet run in this process.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum FirstStart {
-    /// It has just created its group.
-    Founder,
-    /// It was on the disk, and no leader has written to it since the node started.
-    Recovered,
-}
-
 impl<S: StateMachine> Group<S> {
     /// Call it before the replica gets any event.
     pub(super) fn plan_first_campaign(&mut self, node: &Node<S>, replica: &mut Replica<S>) {
-        let Some(first_start) = self.first_start.take() else { return };
-        if first_start == FirstStart::Founder {
-            replica.pass_silence(node.timeout());
-            return replica.campaign_early(Span(0));
+        if !core::mem::take(&mut self.is_unheard) {
+            return;
         }
         let (uptime, status) = (node.now.since(node.started), replica.raft().status());
         replica.pass_silence(uptime);
@@ -57,7 +45,7 @@ impl<S: StateMachine> Group<S> {
     /// question is kept for the start. All other messages are lost.
     pub(super) fn handle_before_start(&mut self, envelope: Envelope) {
         if envelope.message.class() == MessageClass::Replication {
-            self.first_start = None;
+            self.is_unheard = false;
         } else if matches!(envelope.message, Message::Recall(_))
             && matches!(self.phase, Phase::Waiting { .. } | Phase::Starting)
         {

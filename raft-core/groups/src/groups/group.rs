@@ -9,8 +9,8 @@ use raft_core::replica::{Applier, LoadJob, Replica, StateMachine};
 use raft_core::{Boot, Instant, LoadRequest};
 use raft_node::Skipped;
 
-use super::campaigns::FirstStart;
 use super::entering::Entering;
+use super::founding::Founding;
 use super::inbox::Inbox;
 use super::lifecycle::Phase;
 use super::moves::Moves;
@@ -51,7 +51,9 @@ pub(super) struct Group<S: StateMachine> {
     pub(super) refuses_commands: bool,
     /// It was there when the node started, and nothing has shown a rollback since.
     pub(super) is_from_disk: bool,
-    pub(super) first_start: Option<FirstStart>,
+    /// It has not run since the node started, and no leader has written to it.
+    pub(super) is_unheard: bool,
+    pub(super) founding: Option<Box<Founding>>,
     /// Its last restore has stopped it.
     pub(super) has_failed_restore: bool,
     pub(super) writing: Writing,
@@ -157,7 +159,8 @@ impl<S: StateMachine> Group<S> {
             loading: 0,
             moves: Moves::default(),
             is_from_disk: false,
-            first_start: None,
+            is_unheard: false,
+            founding: None,
             has_delayed_notice: false,
             writing: Writing::default(),
             is_ready: false,

@@ -156,6 +156,7 @@ impl<S: StateMachine> Group<S> {
                 replica.begin_at(now, &node.config);
                 replica.hash_elsewhere();
                 self.plan_first_campaign(node, &mut replica);
+                self.begin_founding(node, &mut replica);
                 self.moves.begin_search(now, node.timeout());
                 self.phase = Phase::Running(Running::new(replica, applier));
                 if let Some(tapped) = &mut node.tapped {

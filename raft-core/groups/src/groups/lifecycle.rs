@@ -10,11 +10,10 @@ use alloc::format;
 use alloc::string::String;
 use core::mem;
 
-use raft_core::replica::{Replica, StateMachine, StopReason};
-use raft_core::{ClusterId, Epoch, FeatureLevel, Identity, Incarnation, Instant, Limit, Member, Refused};
+use raft_core::replica::{StateMachine, StopReason};
+use raft_core::{Configuration, Epoch, FeatureLevel, Identity, Instant, Limit, Refused};
 
 use super::Groups;
-use super::campaigns::FirstStart;
 use super::group::{Group, Running};
 use super::inbox::Inbox;
 use super::node::Node;
@@ -46,17 +45,6 @@ impl<S: StateMachine> Phase<S> {
 }
 
 impl<S: StateMachine> Groups<S> {
-    /// Creates a group with a random id and this node as its only voter. The group survives a crash once
-    /// [`Event::Started`] has been reported. `tag` is stored in its [`Seat`]. See the [crate's example](crate#example).
-    ///
-    /// # Errors
-    /// [`GroupError::TooManyGroups`], or [`Limit::DiskReserve`] while the disk is low.
-    pub fn found(&mut self, now: Instant, tag: u64) -> Result<GroupId, GroupError> {
-        let group = ClusterId(self.node.dice.draw());
-        let level = self.node.feature_level.unwrap_or_else(|| self.node.peers.common_level());
-        self.create(now, group, tag, Some(level)).map(|()| group)
-    }
-
     /// Sets the feature level for this node's groups, until the node restarts. All nodes must support that level.
     ///
     /// New groups are created at this level. An existing group that this node leads is raised to this level while the
@@ -83,16 +71,18 @@ impl<S: StateMachine> Groups<S> {
         if self.node.out.iter().any(is_removal) {
             return Err(GroupError::Removing(group));
         }
-        self.create(now, group, tag, None)
+        let member = self.node.new_member();
+        self.create(now, Seat { group, member, tag }, None).map(drop)
     }
 
-    fn create(
+    /// Adds a replica. One that joins its group has no initial configuration.
+    pub(super) fn create(
         &mut self,
         now: Instant,
-        id: GroupId,
-        tag: u64,
-        founded_at: Option<FeatureLevel>,
-    ) -> Result<(), GroupError> {
+        seat: Seat,
+        founding: Option<Configuration>,
+    ) -> Result<&mut Group<S>, GroupError> {
+        let Seat { group: id, member, tag } = seat;
         let node = &mut self.node;
         node.advance(now);
         node.check_disk()?;
@@ -105,23 +95,20 @@ impl<S: StateMachine> Groups<S> {
         if node.is_disk_low() {
             return Err(GroupError::Refused(Refused::Busy(Limit::DiskReserve)));
         }
-        let member = Member { id: node.id, incarnation: Incarnation(node.dice.draw()) };
-        let slot = node.log.create(Identity { cluster: id, epoch: Epoch(0), member }, tag, founded_at);
-        let mut group = Group::new(Seat { group: id, member, tag }, slot, Phase::Waiting { is_urgent: true });
-        group.first_start = founded_at.map(|_| FirstStart::Founder);
+        let slot = node.log.create(Identity { cluster: id, epoch: Epoch(0), member }, tag, founding);
+        let mut group = Group::new(seat, slot, Phase::Waiting { is_urgent: true });
         group.inbox.note_request(node);
         group.await_row(node);
-        self.groups.insert(id, Box::new(group));
-        node.memory.groups = self.groups.len();
-        Ok(())
+        node.memory.groups = self.groups.len() + 1;
+        Ok(self.groups.entry(id).or_insert(Box::new(group)))
     }
 
     /// Deletes a replica that has left its group, with its log, its snapshots and its store. The call ends in
     /// [`Event::Removed`].
     ///
     /// A replica that was removed from the membership during a partition reports [`Event::Left`] only after it wakes,
-    /// so this call wakes it. A replica that abstains, or that knows none of the current members, never learns of its
-    /// removal, and needs [`force_remove`](Groups::force_remove).
+    /// so this call wakes it, and asks all nodes. A replica that abstains, or whose group has no other replica left,
+    /// never learns of its removal, and needs [`force_remove`](Groups::force_remove).
     ///
     /// # Errors
     /// Returns [`GroupError::StillMember`] if the replica has not learned that it has left. Also fails if the replica
@@ -130,7 +117,14 @@ impl<S: StateMachine> Groups<S> {
         match self.call(now, group, |replica, _| replica.raft().is_outside()) {
             Ok(true) | Err(GroupError::Removing(_)) => self.force_remove(now, group),
             // A quiet replica may have missed its removal. It finds that out when it wakes.
-            Ok(false) => self.call(now, group, Replica::wake).and(Err(GroupError::StillMember(group))),
+            Ok(false) => {
+                let member = self.call(now, group, |replica, now| {
+                    replica.wake(now);
+                    replica.raft().identity().member
+                })?;
+                self.node.peers.send_note_to_all(group, member.incarnation, Note::Leaderless);
+                Err(GroupError::StillMember(group))
+            }
             Err(error) => Err(error),
         }
     }
@@ -222,8 +216,12 @@ impl<S: StateMachine> Group<S> {
                 }
                 let (config, files, seed) =
                     (node.options.replica.clone(), self.files.clone(), node.dice.draw());
+                let may_resume = self.may_receive(node, false);
                 self.phase = Phase::Starting;
-                self.begin_job(node, Task::Start(Box::new(Start { disk, config, files, seed, origin })));
+                self.begin_job(
+                    node,
+                    Task::Start(Box::new(Start { disk, config, files, seed, may_resume, origin })),
+                );
             }
             Phase::Removed => {
                 self.phase = Phase::Cleaning;
@@ -252,7 +250,7 @@ impl<S: StateMachine> Group<S> {
             node.peers.send_note_to_all(self.seat.group, self.seat.member.incarnation, Note::Leaderless);
         }
         self.entering.forget_requests();
-        self.first_start = None;
+        (self.is_unheard, self.founding) = (false, None);
         self.inbox = Inbox::default();
         self.count(node);
         if self.pending == 0 {

@@ -110,9 +110,20 @@ impl<S: StateMachine> Group<S> {
         match note {
             Note::Ask(ask) => self.handle_request(node, from, ask),
             Note::Answer(call, answer) => self.handle_answer(node, call, answer),
+            Note::Founder { wants_greeting } => self.handle_greeting(node, from, wants_greeting),
             Note::Withdraw => self.entering.give_up(now, replica, from),
             Note::Leaderless if replica.raft().configuration().names(from) => replica.wake(now),
-            Note::Leaderless => {}
+            Note::Leaderless => {
+                node.peers.send_note(from.id, self.seat.group, self.seat.member.incarnation, Note::Stranger)
+            }
+            // All members that it knows may have left since. The answer to this call tells it that it was removed.
+            Note::Stranger
+                if replica.raft().leader().is_none()
+                    && replica.raft().configuration().names(self.seat.member) =>
+            {
+                replica.ask_membership(now, from)
+            }
+            Note::Stranger => {}
             Note::Missing => {
                 self.entering.give_up(now, replica, from);
                 if !replica.raft().configuration().names(from) {

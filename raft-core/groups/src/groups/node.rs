@@ -10,6 +10,7 @@ use raft_core::replica::{Replica, ReplicaConfig, StateMachine};
 use raft_core::{Config, FeatureLevel, Instant, Member, NodeId, Raft, Span};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use super::founding::Offers;
 use super::notices::Notices;
 use super::space::Space;
 use super::writes::Writes;
@@ -47,6 +48,7 @@ pub(super) struct Node<S: StateMachine> {
     /// When quiet groups learn of that change.
     pub(super) presence_settles: Option<Instant>,
     pub(super) dice: Dice,
+    pub(super) offers: Offers,
     pub(super) log: Log,
     pub(super) writes: Writes,
     pub(super) peers: Peers,
@@ -97,6 +99,7 @@ impl<S: StateMachine> Node<S> {
             presence_changed: now,
             presence_settles: None,
             dice: Dice { seed: xxh3_64_with_seed(&id.0.to_le_bytes(), seed), drawn: 0 },
+            offers: Offers::default(),
             log,
             writes: Writes::default(),
             peers: Peers::new(&options),

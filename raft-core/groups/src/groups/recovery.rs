@@ -14,7 +14,6 @@ use raft_core::shared::read_shared_state;
 use raft_core::{Instant, Member, NodeId};
 
 use super::Groups;
-use super::campaigns::FirstStart;
 use super::group::Group;
 use super::lifecycle::Phase;
 use super::node::Node;
@@ -142,7 +141,7 @@ impl Recovery {
             let seat = Seat { group: identity.cluster, member: identity.member, tag };
             let phase = if is_removed { Phase::Removed } else { Phase::Waiting { is_urgent: false } };
             let mut group = Group::new(seat, slot, phase);
-            (group.is_from_disk, group.first_start) = (true, Some(FirstStart::Recovered));
+            (group.is_from_disk, group.is_unheard) = (true, true);
             while let Some((_, serial)) = snapshots.next_if(|(of, _)| *of == slot) {
                 group.files.push(serial);
             }

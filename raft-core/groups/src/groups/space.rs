@@ -2,8 +2,8 @@
 //!
 //! | when | the node |
 //! |---|---|
-//! | a snapshot does not fit | puts that snapshot off |
-//! | the disk is *low*: the host says so, or the log can't refill its reserve | refuses new replicas and commands, and hands over each group that wakes |
+//! | a snapshot does not fit | puts that snapshot off, and removes the spare files of the log |
+//! | the disk is *low*: the host says so, or the log can't refill its reserve | keeps no spare files, refuses new replicas and commands, and hands over each group that wakes |
 //! | the log lives on its reserve | also puts all snapshots off, since they would take the space that the reserve needs back |
 //! | the reserve is used up | also drops appends, as if the network had lost them |
 //! | the log is twice as long as it should be | drops the appends of the groups that do not keep up with their share |
@@ -140,6 +140,7 @@ impl<S: StateMachine> Group<S> {
         let id = self.seat.group;
         let Some(running) = self.phase.running() else { return };
         node.tell(id, Event::SnapshotPutOff);
+        node.log.remove_spare_files();
         if is_received {
             self.receives_from = node.now.plus(Span(RETRY_TIMEOUTS * node.timeout().0));
             // The start removes the file, and makes the leader begin again.

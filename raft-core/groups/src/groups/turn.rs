@@ -89,6 +89,7 @@ impl<S: StateMachine> Group<S> {
                 }
                 if self.knows_leader {
                     self.entering.note_leader(node.now);
+                    self.founding = None;
                 }
                 node.tell(id, Event::RoleChanged(change));
             }

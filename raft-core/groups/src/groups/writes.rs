@@ -118,6 +118,9 @@ impl<S: StateMachine> Groups<S> {
         node.advance(now);
         node.log.handle_batch_done();
         node.review_log_length();
+        if node.is_disk_low() {
+            node.log.remove_spare_files();
+        }
         node.writes.last_took = node.now.since(node.writes.began);
         // An election needs two batches within a timeout.
         node.note_pace(node.writes.began, Span(node.timeout().0 / 2));
@@ -147,13 +150,14 @@ impl<S: StateMachine> Groups<S> {
         node.writes.under_way = waiters;
     }
 
-    /// Frees the buffers of batches, if there has been none for an election timeout.
+    /// Frees the buffers of batches and the spare files, if there has been no batch for an election timeout.
     pub(super) fn shrink_writes(&mut self) {
         let node = &mut self.node;
         if node.now.since(node.writes.began) > node.timeout() {
             node.writes.next.shrink_to_fit();
             node.writes.under_way.shrink_to_fit();
             node.log.shrink_staged();
+            node.log.remove_spare_files();
         }
     }
 

@@ -80,7 +80,10 @@ impl<S: StateMachine> Scope<'_, S> {
         })
     }
 
-    fn start(&mut self, Start { disk, config, files, seed, origin }: Start) -> Result<Done<S>, String> {
+    fn start(
+        &mut self,
+        Start { disk, config, mut files, seed, may_resume, origin }: Start,
+    ) -> Result<Done<S>, String> {
         let current = disk.snapshot.as_ref().map(|(serial, _)| *serial);
         let last_serial = files.iter().copied().max().max(current).unwrap_or(0);
         if let Some(origin) = origin {
@@ -94,7 +97,7 @@ impl<S: StateMachine> Scope<'_, S> {
             let file = group_file(self.slot, StopMarker::FILE);
             return Ok(Done::Stopped(Box::new(StopReason::Recorded { file, reason })));
         }
-        let (journal, disk) = match disk.open(self, last_serial) {
+        let (mut journal, mut disk) = match disk.open(self, last_serial) {
             Ok(opened) => opened,
             Err(RestoreError::Damaged { file, offset, what }) => {
                 let file = group_file(self.slot, &file);
@@ -102,6 +105,9 @@ impl<S: StateMachine> Scope<'_, S> {
             }
             Err(error) => return Err(group_file(self.slot, &error.to_string())),
         };
+        if may_resume && let Some(resumed) = journal.resume_transfer(&mut disk, self, &files) {
+            files.retain(|serial| *serial != resumed);
+        }
         self.remove(&files, current)?;
         let state = self.open_state()?;
         let is_trusted = !disk.hard_state().abstaining;

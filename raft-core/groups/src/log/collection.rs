@@ -1,6 +1,6 @@
 //! Frees segments, whatever their groups do. A run means the same at any place, so it is copied as it is, and a crash amid copying needs no care.
 //!
-//! A segment without live runs is removed. When the files hold about twice the live bytes plus four segments, the live
+//! A segment without live runs is recycled or removed. When the files hold about twice the live bytes plus four segments, the live
 //! runs of the emptiest segment are copied. While the disk is full, that begins at twice the live bytes.
 //!
 //! No group takes part, so idle, slow and leaderless groups pin nothing. Only
@@ -12,6 +12,7 @@ use super::Log;
 use super::frames::{CONTENT, bytes_of};
 use super::layout::{Segment, kind};
 use super::reading::{ReadRun, Reading};
+use super::segments::{BATCH_OVERHEAD_SECTORS, SEGMENT_BYTES_MIN};
 use super::stream::{Extent, Place};
 
 /// Collection begins when the files have twice the live bytes, and so many segments more.
@@ -56,7 +57,9 @@ impl Log {
             return None;
         }
         // Unless two such copies fit one segment, copying might never end.
-        let gains = |segment: &&Segment| segment.live / CONTENT as u64 + 3 <= u64::from(segment.sectors / 2);
+        let gains = |segment: &&Segment| {
+            segment.live / CONTENT as u64 + BATCH_OVERHEAD_SECTORS <= u64::from(segment.sectors / 2)
+        };
         let emptiest = closed
             .filter(gains)
             .filter(|segment| !suspects.contains(&segment.number))
@@ -72,6 +75,9 @@ impl Log {
     pub(super) fn note_suspect(&mut self, number: u64, is_suspect: bool) {
         self.collection.suspects.retain(|it| *it != number && self.manifest.segment(*it).is_some());
         self.collection.suspects.extend(is_suspect.then_some(number));
+        if is_suspect {
+            self.manifest.distrust(number);
+        }
     }
 
     /// A plan to read the live runs of a segment.
@@ -79,7 +85,7 @@ impl Log {
         let mut runs = Vec::new();
         for (slot, stream) in &self.streams {
             let there = stream.extents.iter().filter(|extent| extent.place.segment == number);
-            runs.extend(there.map(|extent| ReadRun { slot: *slot, extent: *extent, body: None }));
+            runs.extend(there.map(|extent| self.plan_run(*slot, extent)));
         }
         runs.sort_unstable_by_key(|run| run.extent.place);
         Reading::new(self.manifest.owner, runs)
@@ -94,9 +100,10 @@ impl Log {
         (self.collection.is_reading, self.collection.waiting) = (false, reading.runs);
     }
 
-    /// Copies get as much room as the groups may have, so collection keeps up with any load.
+    /// Copies get as much room as the groups may have, so collection keeps up with any load. In shorter batches than the least room, the
+    /// padding would leave the new segment as empty as the old one.
     pub(super) fn stage_copies(&mut self) {
-        let end = self.draft.len() + self.batch_bytes_max;
+        let end = self.draft.len() + self.batch_bytes_max.max(SEGMENT_BYTES_MIN as usize / 2);
         while self.draft.len() < end
             && let Some(bytes) = self.collection.waiting.last().map(|run| u64::from(run.extent.place.bytes))
             && self.has_space_for(|| bytes)

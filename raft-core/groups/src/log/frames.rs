@@ -4,6 +4,9 @@
 //! ```text
 //! sector = checksum (8), first sector of its batch (4), the sector after its batch (4), first record (2), content (494)
 //! ```
+//!
+//! A recycled file still has the sectors of its earlier segments. Each use of a file is a *lap*, and the checksum of a sector yields the lap
+//! in which it was written. A sector of an earlier lap counts as unwritten, exactly as zeros do.
 
 use alloc::vec::Vec;
 use core::ops::Range;
@@ -17,6 +20,19 @@ pub(super) const SECTOR: usize = raft_core::journal::SECTOR_BYTES as usize;
 const HEADER: usize = 18;
 /// The contents of a file's sectors form one stream. Places are offsets in it.
 pub(super) const CONTENT: usize = SECTOR - HEADER;
+/// Disks lose 4 KiB at a time, so the two copies of a record lie in different blocks of so many sectors.
+pub(super) const BLOCK_SECTORS: u32 = 8;
+
+/// A lap is multiplied by this odd number, so that no small change of a checksum turns one lap into another.
+const LAP_FACTOR: u64 = 0x9E37_79B9_7F4A_7C15;
+const LAP_FACTOR_INVERSE: u64 = 0xF1DE_83E1_9937_733D;
+
+/// What the checksums of a file depend on, beside the content and the position of each sector.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Seed {
+    pub(super) file: u64,
+    pub(super) lap: u64,
+}
 
 /// The bytes of so many sectors.
 pub(super) fn bytes_of(sectors: u32) -> u64 {
@@ -47,9 +63,10 @@ impl Draft {
         self.push(kind, |out| record::encode(value, out));
     }
 
-    /// The next record begins a sector.
-    pub(super) fn pad(&mut self) {
-        self.content.resize(self.content.len().next_multiple_of(CONTENT), 0);
+    /// The next record begins this sector of the batch.
+    pub(super) fn pad_to(&mut self, sector: u32) {
+        assert!(self.sectors() <= sector, "padding removes no record");
+        self.content.resize(sector as usize * CONTENT, 0);
     }
 
     pub(super) fn len(&self) -> usize {
@@ -61,8 +78,8 @@ impl Draft {
     }
 
     /// The bytes to write at a sector of the file with this seed. The draft is empty afterwards.
-    pub(super) fn finish(&mut self, seed: u64, start: u32) -> Vec<u8> {
-        self.pad();
+    pub(super) fn finish(&mut self, seed: Seed, start: u32) -> Vec<u8> {
+        self.pad_to(self.sectors());
         let end = start + self.sectors();
         self.firsts.resize(self.sectors() as usize, CONTENT as u16);
         let mut out = Vec::with_capacity(self.firsts.len() * SECTOR);
@@ -75,8 +92,8 @@ impl Draft {
             out.extend_from_slice(&end.to_le_bytes());
             out.extend_from_slice(&first.to_le_bytes());
             out.extend_from_slice(content);
-            let checksum = checksum(seed, number, &out[at + 8..]);
-            out[at..at + 8].copy_from_slice(&checksum);
+            let checksum = hash(seed.file, number, &out[at + 8..]) ^ seed.lap.wrapping_mul(LAP_FACTOR);
+            out[at..at + 8].copy_from_slice(&checksum.to_le_bytes());
         }
         self.content.clear();
         out
@@ -84,13 +101,25 @@ impl Draft {
 }
 
 /// It covers the file and the position, so that a sector in the wrong place is not accepted.
-fn checksum(seed: u64, number: u32, rest: &[u8]) -> [u8; 8] {
-    let place = xxh3_64_with_seed(&number.to_le_bytes(), seed);
-    (xxh3_64_with_seed(rest, 0) ^ place).to_le_bytes()
+fn hash(file: u64, number: u32, rest: &[u8]) -> u64 {
+    xxh3_64_with_seed(rest, 0) ^ xxh3_64_with_seed(&number.to_le_bytes(), file)
+}
+
+fn batch_of(bytes: &[u8; SECTOR]) -> Range<u32> {
+    let words = bytes.as_chunks().0;
+    u32::from_le_bytes(words[2])..u32::from_le_bytes(words[3])
+}
+
+/// The lap in which a sector was written, if it is intact. Otherwise the result is none, or a random number.
+pub(super) fn lap_of(file: u64, number: u32, bytes: &[u8; SECTOR]) -> Option<u64> {
+    let checksum = u64::from_le_bytes(bytes.as_chunks().0[0]);
+    let lap = || (checksum ^ hash(file, number, &bytes[8..])).wrapping_mul(LAP_FACTOR_INVERSE);
+    batch_of(bytes).contains(&number).then(lap)
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Sector {
+    /// It has zeros, or is intact from an earlier lap.
     Unwritten,
     /// Or beyond the end of the file.
     Damaged,
@@ -101,15 +130,14 @@ pub(super) enum Sector {
 }
 
 impl Sector {
-    fn of(seed: u64, number: u32, bytes: &[u8; SECTOR]) -> Sector {
-        let word = |at: usize| u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]]);
-        let (batch, first) = (word(8)..word(12), u16::from_le_bytes([bytes[16], bytes[17]]));
-        if batch.contains(&number) && bytes[..8] == checksum(seed, number, &bytes[8..]) {
-            Sector::Intact { batch, first }
-        } else if *bytes == [0; SECTOR] {
-            Sector::Unwritten
-        } else {
-            Sector::Damaged
+    fn of(seed: Seed, number: u32, bytes: &[u8; SECTOR]) -> Sector {
+        match lap_of(seed.file, number, bytes) {
+            Some(lap) if lap == seed.lap => {
+                Sector::Intact { batch: batch_of(bytes), first: u16::from_le_bytes([bytes[16], bytes[17]]) }
+            }
+            Some(lap) if lap < seed.lap => Sector::Unwritten,
+            None if *bytes == [0; SECTOR] => Sector::Unwritten,
+            Some(_) | None => Sector::Damaged,
         }
     }
 
@@ -135,7 +163,7 @@ pub(super) struct Frames {
 }
 
 impl Frames {
-    pub(super) fn read(seed: u64, start: u32, bytes: &[u8]) -> Frames {
+    pub(super) fn read(seed: Seed, start: u32, bytes: &[u8]) -> Frames {
         let mut frames = Frames { start, sectors: Vec::new(), content: Vec::with_capacity(bytes.len()) };
         for (number, sector) in (start..).zip(bytes.as_chunks::<SECTOR>().0) {
             frames.sectors.push(Sector::of(seed, number, sector));
@@ -206,5 +234,39 @@ impl Frames {
             let begun_here = move |at: usize| if at < start + CONTENT { self.record_at(at) } else { None };
             core::iter::successors(begun_here(start + first), move |record| begun_here(record.place.end))
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn sector_of_lap(lap: u64) -> [u8; SECTOR] {
+        let mut draft = Draft::default();
+        draft.push_value(1, &"content");
+        draft.finish(Seed { file: 7, lap }, 3).try_into().expect("it is one sector")
+    }
+
+    #[test]
+    fn a_sector_of_an_earlier_lap_is_unwritten_and_one_of_a_later_lap_is_damaged() {
+        let read = [0, 4, 5, 6].map(|lap| Sector::of(Seed { file: 7, lap: 5 }, 3, &sector_of_lap(lap)));
+        let intact = Sector::Intact { batch: 3..4, first: 0 };
+        assert_eq!(read, [Sector::Unwritten, Sector::Unwritten, intact, Sector::Damaged]);
+    }
+
+    /// Such a change in the last batch would pass for a crash, and so be a silent loss.
+    #[test]
+    fn no_change_of_one_byte_makes_a_sector_unwritten() {
+        for lap in [1, 2, 1_000, 1 << 32] {
+            for (at, change) in (0..HEADER + 2).flat_map(|at| (1..=u8::MAX).map(move |change| (at, change))) {
+                let mut bytes = sector_of_lap(lap);
+                bytes[at] ^= change;
+                assert_eq!(
+                    Sector::of(Seed { file: 7, lap }, 3, &bytes),
+                    Sector::Damaged,
+                    "{lap} {at} {change}"
+                );
+            }
+        }
     }
 }

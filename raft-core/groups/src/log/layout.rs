@@ -8,17 +8,20 @@ use alloc::vec::Vec;
 use raft_core::shared::{append_numbers, append_payload, snapshot_serial};
 use raft_core::snapshot::SnapshotMeta;
 use raft_core::{
-    Boot, Entry, FeatureLevel, HardState, Heard, Identity, Index, Knowledge, LogId, Member, Payload, Span,
-    Term,
+    Boot, Configuration, Entry, FeatureLevel, HardState, Heard, Identity, Index, Knowledge, LogId, Member,
+    Payload, Span, Term,
 };
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::frames::Seed;
 use super::possible::is_possible;
 
 pub(super) const MAGIC: &[u8; 8] = b"RAFTgrps";
-/// Version 2 added [`kind::GRANT`], and version 3 the flag of a copy. Each version reads as the next one.
-pub(super) const VERSION: u32 = 3;
+/// Version 2 added [`kind::GRANT`], version 3 the flag of a copy, and version 4 [`kind::LAPS`] and [`kind::FOUNDING`]. Each version reads as the next one.
+pub(super) const VERSION: u32 = 4;
+/// From this version on, each batch of a segment crosses the boundary between two blocks.
+pub(super) const SPANS_BLOCKS_SINCE: u32 = 4;
 
 /// The kinds of records.
 pub(super) mod kind {
@@ -35,6 +38,10 @@ pub(super) mod kind {
     pub(in crate::log) const SLOTS: u8 = 6;
     /// A slot and its lease grant, right after its row, unless the grant is zero.
     pub(in crate::log) const GRANT: u8 = 7;
+    /// The lap of each segment, right after a manifest, unless all are zero.
+    pub(in crate::log) const LAPS: u8 = 8;
+    /// A slot and its initial configuration, after its row, if it is one of several founders.
+    pub(in crate::log) const FOUNDING: u8 = 9;
 }
 
 /// The number of a replica in its directory. It is never used again.
@@ -62,6 +69,36 @@ pub(super) struct Segment {
     /// Bytes of the records that some group's log needs.
     #[serde(skip)]
     pub(super) live: u64,
+    /// Its number minus that of its file, which is named after its first segment. The laps have a record of their own.
+    #[serde(skip)]
+    pub(super) lap: u64,
+    /// This process has written all that the file holds, and has seen no damage in it.
+    #[serde(skip)]
+    pub(super) is_recyclable: bool,
+}
+
+impl Segment {
+    pub(super) fn file(&self) -> SegmentFile {
+        SegmentFile { number: self.number - self.lap, lap: self.lap }
+    }
+}
+
+/// A file of the log in one of its laps.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct SegmentFile {
+    pub(super) number: u64,
+    pub(super) lap: u64,
+}
+
+impl SegmentFile {
+    pub(super) fn name(self) -> String {
+        format!("log-{:020}", self.number)
+    }
+
+    pub(super) fn seed(self, owner: Member) -> Seed {
+        let words = [owner.id.0, owner.incarnation.0, self.number];
+        Seed { file: xxh3_64(words.map(u64::to_le_bytes).as_flattened()), lap: self.lap }
+    }
 }
 
 /// What the table says of one replica.
@@ -71,6 +108,9 @@ pub(super) struct Row {
     pub(super) tag: u64,
     /// It has founded its group as the only voter, at this level.
     pub(super) founded_at: Option<FeatureLevel>,
+    /// It has founded its group with others, in this configuration. That has a record of its own.
+    #[serde(skip)]
+    pub(super) founding: Option<Box<Configuration>>,
     /// Only its files and its store are left to remove.
     pub(super) is_removed: bool,
     pub(super) boot: Boot,
@@ -182,6 +222,7 @@ impl Run {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Name {
     Table(u64),
+    /// With the number of the file.
     Segment(u64),
     Snapshot(Slot, u64),
     Reserve(u64),
@@ -205,8 +246,9 @@ pub(super) fn table_files(generation: u64) -> [String; 2] {
     ['a', 'b'].map(|copy| format!("table-{generation:020}-{copy}"))
 }
 
-pub(super) fn segment_file(number: u64) -> String {
-    format!("log-{number:020}")
+/// A table is never recycled.
+pub(super) fn table_seed(generation: u64) -> Seed {
+    Seed { file: generation, lap: 0 }
 }
 
 pub(super) fn reserve_file(number: u64) -> String {
@@ -216,9 +258,4 @@ pub(super) fn reserve_file(number: u64) -> String {
 /// The name in the directory of what a replica calls `file`.
 pub(crate) fn group_file(slot: Slot, file: &str) -> String {
     format!("group-{:020}-{file}", slot.0)
-}
-
-/// The seed of a segment's checksums. That of a table is its generation.
-pub(super) fn segment_seed(owner: Member, number: u64) -> u64 {
-    xxh3_64([owner.id.0, owner.incarnation.0, number].map(u64::to_le_bytes).as_flattened())
 }

@@ -9,7 +9,7 @@ use raft_core::{Entry, Index, LogId, Member, Payload};
 
 use super::Log;
 use super::frames::{CONTENT, Frames, bytes_of};
-use super::layout::{Run, Slot, segment_file, segment_seed};
+use super::layout::{Run, SegmentFile, Slot};
 use super::stream::{Extent, Place};
 
 /// Records with no more bytes between them are read in one call.
@@ -30,6 +30,7 @@ pub struct Reading {
 pub(super) struct ReadRun {
     pub(super) slot: Slot,
     pub(super) extent: Extent,
+    pub(super) file: SegmentFile,
     /// That of its record, once it was read intact.
     pub(super) body: Option<Vec<u8>>,
 }
@@ -61,14 +62,14 @@ impl Reading {
             let (first, last) = (runs[0].extent.place, runs[runs.len() - 1].extent.place);
             let (start, end) = (first.at / CONTENT as u32, (last.at + last.bytes).div_ceil(CONTENT as u32));
             named.take_if(|(segment, _)| *segment != first.segment);
-            let (_, file) = named.get_or_insert_with(|| (first.segment, segment_file(first.segment)));
+            let (_, file) = named.get_or_insert_with(|| (first.segment, runs[0].file.name()));
             let bytes = match read_around_bad_sectors(directory, file, bytes_of(start), bytes_of(end - start))
             {
                 Ok(bytes) => bytes,
                 Err(ReadFailed::Missing) => continue,
                 Err(ReadFailed::Failed(what)) => return self.refused = Some((file.clone(), what)),
             };
-            let frames = Frames::read(segment_seed(self.owner, first.segment), start, &bytes);
+            let frames = Frames::read(runs[0].file.seed(self.owner), start, &bytes);
             for run in runs {
                 run.body = frames.record_at(run.extent.place.at as usize).map(|record| record.body.to_vec());
             }
@@ -98,6 +99,11 @@ impl Reading {
 }
 
 impl Log {
+    pub(super) fn plan_run(&self, slot: Slot, extent: &Extent) -> ReadRun {
+        let at = self.manifest.position(extent.place.segment).expect("a live run has its segment");
+        ReadRun { slot, extent: *extent, file: self.manifest.segments[at].file(), body: None }
+    }
+
     /// A plan to read durable entries of a group from this one on. None if the log does not hold it.
     #[must_use]
     pub fn plan_load(&self, slot: Slot, first: LogId, through: Index, bytes_max: u64) -> Option<Reading> {
@@ -111,7 +117,7 @@ impl Log {
             {
                 break;
             }
-            runs.push(ReadRun { slot, extent: *extent, body: None });
+            runs.push(self.plan_run(slot, extent));
         }
         (!runs.is_empty()).then(|| Reading::new(self.manifest.owner, runs))
     }
@@ -123,7 +129,7 @@ impl Log {
             stream.row.head.knowledge.has_other_voters = true;
             stream.rebuild();
         }
-        let runs = stream.extents.iter().map(|extent| ReadRun { slot, extent: *extent, body: None });
+        let runs = stream.extents.iter().map(|extent| self.plan_run(slot, extent));
         (stream.start(), Reading::new(self.manifest.owner, runs.collect()))
     }
 
@@ -131,19 +137,20 @@ impl Log {
     /// replicas must stop at once, and may [start again](Log::restart).
     pub fn handle_read(&mut self, reading: &Reading) -> Vec<(Slot, String, u64)> {
         let mut hit: Vec<(Slot, String, u64)> = Vec::new();
-        for ReadRun { slot, extent, .. } in
+        for ReadRun { slot, extent, file, .. } in
             reading.runs.iter().filter(|run| run.body.is_none() && reading.refused.is_none())
         {
             let Some(stream) = self.streams.get_mut(slot) else { continue };
             let Some(at) = stream.find(extent) else { continue };
             stream.extents.remove(at);
             self.manifest.free(extent.place);
+            self.manifest.distrust(extent.place.segment);
             if !self.kept.contains(&extent.place.segment) {
                 self.kept.push(extent.place.segment);
             }
             if let Err(at) = hit.binary_search_by_key(slot, |(slot, ..)| *slot) {
                 let offset = bytes_of(extent.place.at / CONTENT as u32);
-                hit.insert(at, (*slot, segment_file(extent.place.segment), offset));
+                hit.insert(at, (*slot, file.name(), offset));
             }
         }
         hit.iter().for_each(|(slot, ..)| self.rebuild(*slot));

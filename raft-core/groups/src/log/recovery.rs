@@ -1,7 +1,8 @@
 //! Reads a directory after a crash or damage, and finds out which groups have lost something.
 //!
 //! The table has the heads of all batches before the *tail*. So before the tail, damage hits just the groups whose logs need a run in it.
-//! In the tail a head may be lost too: each batch lists its slots twice. If both lists are lost, each group without a later head is hit.
+//! In the tail a head may be lost too: each batch lists its slots twice, in different blocks of 4 KiB. If both lists are lost, each group
+//! without a later head is hit.
 //!
 //! Damage is also found by a read of entries and by collection. A replica that is hit reports `Damaged`, abstains, and is repaired by its
 //! group while the node runs. A start writes an intact last batch again, and syncs it.
@@ -10,12 +11,12 @@
 //! |---|---|
 //! | sectors or a file of the log | the groups that need an entry there which no snapshot covers |
 //! | a batch whose heads are not in the table yet | also the groups whose heads are lost; one sector can hold the heads of several groups |
-//! | the file in use, or two consecutive sectors within 64 KiB after its last batch | all groups, because any of them may have written there |
+//! | the file in use, or both sides of a 4 KiB boundary within 64 KiB after its last batch | all groups, because any of them may have written there |
 //! | a snapshot | its group |
 //! | one copy of the table | none |
 //! | one sector in both copies of the table | the node does not start; zeros in the last batch can pass for a crash, and are then a silent loss |
 //! | the host sees that the files are copies | none, but each replica is marked as a copy until it has caught up with a leader |
-//! | the directory is an old copy, or zeros in its last batch pass for a crash | all groups with other voters, once one group notices it through another member or through a store that is ahead of the log |
+//! | the directory is an old copy, or zeros or sectors of an earlier lap in its last batch pass for a crash | all groups with other voters, once one group notices it through another member or through a store that is ahead of the log |
 
 use alloc::collections::BTreeMap;
 use alloc::format;
@@ -25,11 +26,13 @@ use alloc::vec::Vec;
 use raft_core::journal::{BAD_SECTOR, Directory, DiskOp};
 use raft_core::{Member, Payload};
 
-use super::frames::{Frames, Record, SECTOR, Sector, bytes_of};
-use super::layout::{Head, Manifest, Name, Run, Slot, kind, segment_file, segment_seed, table_files};
+use super::frames::{BLOCK_SECTORS, Frames, Record, SECTOR, Sector, bytes_of, lap_of};
+use super::layout::{
+    Head, Manifest, Name, Run, SPANS_BLOCKS_SINCE, SegmentFile, Slot, VERSION, kind, table_files, table_seed,
+};
 use super::possible::is_possible;
 use super::stream::{Extent, Place, Stream};
-use super::table::{self, Rows, Table};
+use super::table::{self, Contents, Table};
 use super::{Log, read_file};
 use crate::error::OpenError;
 use crate::record;
@@ -37,6 +40,8 @@ use crate::record;
 /// Damage within so many sectors after the last batch may have been a later one, even if zeros lie between. Further on it is taken for damage to
 /// free space: that is most of a segment, and would hit all groups.
 pub(super) const TRACE_SECTORS: u32 = 128;
+/// A sector whose lap exceeds the number of the last segment by more is damaged, because damage yields a random lap.
+const UNKNOWN_SEGMENTS_MAX: u64 = 1 << 24;
 
 /// A log that counts once its operations are performed. A new recovery can follow a crash at any point.
 #[derive(Debug)]
@@ -63,6 +68,8 @@ struct Tail {
     listed: u32,
     /// The last batch without one.
     unlisted: u32,
+    /// Each batch crosses a multiple of so many sectors.
+    boundary: u32,
 }
 
 impl Tail {
@@ -95,18 +102,15 @@ impl Log {
         let names = directory.names().map_err(unreadable)?;
         let names: Vec<(Name, String)> =
             names.into_iter().filter_map(|file| Some((Name::parse(&file)?, file))).collect();
-        let (table, manifest, rows) = read_table(directory, &names, owner)?;
-        let last_batch = |file: &str, seed, bytes| {
-            read_file(directory, file, bytes).map(|bytes| Frames::read(seed, 0, &bytes).last_batch())
-        };
-        for (name, file) in &names {
+        let (table, Contents { version, manifest, rows }) = read_table(directory, &names, owner)?;
+        for (name, _) in &names {
             // Nothing is written to a segment before the table names it.
             if let Name::Segment(number) = *name
-                && number > manifest.last_segment
-                && last_batch(file, segment_seed(manifest.owner, number), bytes_of(2))?.is_some()
+                && has_unknown_segment(directory, &manifest, number)?
             {
                 let [file, _] = table_files(table.generation);
-                let written = last_batch(&file, table.generation, table::BYTES_MAX)?;
+                let bytes = read_file(directory, &file, table::BYTES_MAX)?;
+                let written = Frames::read(table_seed(table.generation), 0, &bytes).last_batch();
                 return Err(OpenError::TableLost { file, offset: bytes_of(written.unwrap_or_default().end) });
             }
         }
@@ -121,7 +125,8 @@ impl Log {
             snapshots: Vec::new(),
             is_new,
         };
-        let mut tail = Tail::default();
+        let boundary = if version >= SPANS_BLOCKS_SINCE { BLOCK_SECTORS } else { 1 };
+        let mut tail = Tail { boundary, ..Tail::default() };
         for position in 0..found.log.manifest.segments.len() {
             found.read_segment(directory, position, &mut tail)?;
         }
@@ -148,7 +153,8 @@ impl Log {
                 Name::Snapshot(slot, serial) if log.streams.contains_key(&slot) => {
                     snapshots.push((slot, serial))
                 }
-                Name::Segment(number) if log.manifest.segment(number).is_some() => {}
+                Name::Segment(number)
+                    if log.manifest.segments.iter().any(|it| it.file().number == number) => {}
                 Name::Snapshot(..) | Name::Segment(_) => ops.push(DiskOp::Remove { file }),
                 Name::Table(_) | Name::Reserve(_) => {}
             }
@@ -203,20 +209,20 @@ impl Recovered {
         let manifest = &mut self.log.manifest;
         let is_open = position == manifest.closed().len();
         let segment = &mut manifest.segments[position];
-        let (number, sealed, file) = (segment.number, segment.used, segment_file(segment.number));
+        let (number, sealed, file) = (segment.number, segment.used, segment.file().name());
         let wanted = if is_open { segment.sectors } else { sealed.saturating_add(1) };
         let bytes = read_file(directory, &file, bytes_of(wanted))?;
-        let frames = Frames::read(segment_seed(manifest.owner, number), 0, &bytes);
+        let frames = Frames::read(segment.file().seed(manifest.owner), 0, &bytes);
         if is_open {
             let last = frames.last_batch().filter(|last| last.start >= sealed).unwrap_or(sealed..sealed);
             if last.end > segment.sectors {
                 return Err(OpenError::Unsupported { file, what: "a batch longer than its segment".into() });
             }
-            // Each batch has two sectors at least. With an unwritten one, it was not synced.
+            // Each batch has a sector on both sides of a boundary. With an unwritten one, it was not synced.
             let is_damaged = |sector| sector < segment.sectors && *frames.sector(sector) == Sector::Damaged;
             // No crash shortens a file, so the zeros before such an end prove nothing.
             let has_successor = (last.end..last.end.saturating_add(TRACE_SECTORS))
-                .any(|at| is_damaged(at) && is_damaged(at + 1))
+                .any(|at| is_damaged(at) && is_damaged(at + 1) && (at + 1).is_multiple_of(tail.boundary))
                 || frames.end().max(last.end).saturating_add(2) <= segment.sectors;
             segment.used = if frames.is_torn(&last) && !has_successor { last.start } else { last.end };
             (tail.listed, tail.unlisted) = (sealed, if has_successor { u32::MAX } else { 0 });
@@ -258,6 +264,23 @@ impl Recovered {
     }
 }
 
+/// Whether a file begins with a segment that the table has never named.
+fn has_unknown_segment(
+    directory: &dyn Directory,
+    manifest: &Manifest,
+    number: u64,
+) -> Result<bool, OpenError> {
+    let (file, last) = (SegmentFile { number, lap: 0 }, manifest.last_segment);
+    let bytes = match read_file(directory, &file.name(), bytes_of(2)) {
+        // The start either removes such a file, or fails when it reads the segment.
+        Err(_) if number <= last => return Ok(false),
+        bytes => bytes?,
+    };
+    let seed = file.seed(manifest.owner).file;
+    let mut laps = (0..).zip(bytes.as_chunks().0).filter_map(|(at, sector)| lap_of(seed, at, sector));
+    Ok(laps.any(|lap| lap <= last + UNKNOWN_SEGMENTS_MAX && number.saturating_add(lap) > last))
+}
+
 /// The writes that put these sectors back at their place. They leave out unreadable sectors, whose true content may still be there.
 fn rewrite(file: &str, mut offset: u64, bytes: &[u8]) -> Vec<DiskOp> {
     let mut writes = Vec::new();
@@ -275,7 +298,7 @@ fn read_table(
     directory: &dyn Directory,
     names: &[(Name, String)],
     owner: Member,
-) -> Result<(Table, Manifest, Rows), OpenError> {
+) -> Result<(Table, Contents), OpenError> {
     let tables = || {
         names.iter().filter_map(
             |(name, file)| if let Name::Table(number) = name { Some((*number, file)) } else { None },
@@ -287,11 +310,11 @@ fn read_table(
     let mut lost = None;
     for generation in core::iter::successors(newest, |later| below(*later)) {
         match table::read(directory, generation) {
-            Ok(Some((manifest, rows))) if manifest.owner.id == owner.id => {
+            Ok(Some(contents)) if contents.manifest.owner.id == owner.id => {
                 let files = tables().map(|(_, file)| file.clone()).collect();
-                return Ok((full(newest.unwrap_or(generation), files), manifest, rows));
+                return Ok((full(newest.unwrap_or(generation), files), contents));
             }
-            Ok(Some((manifest, _))) => {
+            Ok(Some(Contents { manifest, .. })) => {
                 let [file, _] = table_files(generation);
                 let what = format!("it belongs to {}, and this is {}", manifest.owner.id, owner.id);
                 return Err(OpenError::Foreign { file, what });
@@ -307,5 +330,5 @@ fn read_table(
     }
     let manifest =
         Manifest { owner, last_slot: Slot(0), last_segment: 0, segments: Vec::new(), is_open: false };
-    Ok((full(0, Vec::new()), manifest, Rows::new()))
+    Ok((full(0, Vec::new()), Contents { version: VERSION, manifest, rows: BTreeMap::new() }))
 }

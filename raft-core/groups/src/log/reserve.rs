@@ -12,13 +12,14 @@ use raft_core::journal::{Directory, DiskOp};
 use super::Log;
 use super::frames::{CONTENT, bytes_of};
 use super::layout::{Name, reserve_file};
+use super::segments::SEGMENT_BYTES_MIN;
 
 /// The reserve for entries has at least this many files. Together they hold at least two segments, and four batches.
 const FILES_FOR_ENTRIES: usize = 8;
 /// A short segment is as long as one file, and collection gains nothing from a shorter one than this.
-const FILE_BYTES_MIN: u64 = 8 << 10;
+const FILE_BYTES_MIN: u64 = SEGMENT_BYTES_MIN;
 /// What a batch needs beside its entries, and what each of its groups adds to that.
-const BATCH_OVERHEAD_BYTES: u64 = 4 << 10;
+const BATCH_OVERHEAD_BYTES: u64 = 8 << 10;
 const GROUP_OVERHEAD_BYTES: u64 = 20;
 
 /// Returns an operation that releases more of the log's reserved disk space, or `None` if the reserve is used up.
@@ -130,6 +131,7 @@ impl Log {
             let is_there = |file| names.as_ref().is_none_or(|names| names.contains(&file));
             reserve.files.retain(|number| is_there(reserve_file(*number)));
             (reserve.is_short, reserve.is_disk_full) = (true, true);
+            self.remove_spare_files();
         } else {
             reserve.files.push(reserve.last_number);
         }
@@ -153,7 +155,7 @@ impl Log {
 
     #[cold]
     fn fits(&self, bytes: u64) -> bool {
-        let open = self.manifest.segments.last().filter(|_| self.manifest.is_open);
+        let open = self.open_segment();
         // A refill may be under way when the table needs its files, and takes the space of one more.
         let files = self.reserve.files.len().saturating_sub(self.files_for_table() + 1);
         let reserved = files as u64 * self.reserve.file_bytes;

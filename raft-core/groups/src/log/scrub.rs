@@ -10,8 +10,8 @@ use raft_core::shared::SharedStart;
 use raft_core::{Index, RestoreError};
 
 use super::Log;
-use super::frames::{Frames, Sector, bytes_of};
-use super::layout::{Segment, Slot, group_file, segment_file, segment_seed, table_files};
+use super::frames::{Frames, Sector, Seed, bytes_of};
+use super::layout::{Segment, Slot, group_file, table_files, table_seed};
 use super::reading::{ReadRun, Reading};
 use super::recovery::TRACE_SECTORS;
 use super::table::Table;
@@ -50,7 +50,7 @@ pub(crate) enum Check {
 /// A check of all sectors of a file that a start would look at.
 pub(crate) struct Written {
     name: String,
-    seed: u64,
+    seed: Seed,
     /// The sectors before `used` must be intact. Those from there to `end` may also be unwritten.
     used: u32,
     end: u32,
@@ -62,7 +62,7 @@ pub(crate) struct Written {
 }
 
 impl Written {
-    fn new(name: String, seed: u64, used: u32, sectors: u32, free_sectors: u32) -> Written {
+    fn new(name: String, seed: Seed, used: u32, sectors: u32, free_sectors: u32) -> Written {
         let end = used.saturating_add(free_sectors).min(sectors);
         Written { name, seed, used, end, sectors, has_lost_data: false, damaged_free: None }
     }
@@ -129,17 +129,17 @@ impl Log {
             Cursor::Table => {
                 *cursor = Cursor::OpenSegment;
                 let Table { generation, used, sectors, .. } = self.table;
-                let copies =
-                    table_files(generation).map(|name| Written::new(name, generation, used, sectors, 1));
+                let copies = table_files(generation)
+                    .map(|name| Written::new(name, table_seed(generation), used, sectors, 1));
                 Some(Check::Table { generation, copies })
             }
             Cursor::OpenSegment => {
                 *cursor = Cursor::Segment(0);
-                let Some(&Segment { number, used, sectors, .. }) = self.open_segment() else {
+                let Some(open @ &Segment { number, used, sectors, .. }) = self.open_segment() else {
                     return self.plan_check(cursor);
                 };
-                let seed = segment_seed(self.manifest.owner, number);
-                let file = Written::new(segment_file(number), seed, used, sectors, TRACE_SECTORS + 1);
+                let seed = open.file().seed(self.manifest.owner);
+                let file = Written::new(open.file().name(), seed, used, sectors, TRACE_SECTORS + 1);
                 Some(Check::OpenSegment { number, file })
             }
             Cursor::Segment(from) => {
@@ -160,10 +160,6 @@ impl Log {
                 })
             }
         }
-    }
-
-    fn open_segment(&self) -> Option<&Segment> {
-        self.manifest.segments.last().filter(|_| self.manifest.is_open)
     }
 
     /// Takes a check that has run, and returns the damage that still matters. The next batch replaces a damaged table, and closes a
@@ -187,7 +183,8 @@ impl Log {
                 }
             }
             Check::Segment(reading) if reading.refused.is_none() => {
-                for ReadRun { slot, extent, .. } in reading.runs.iter().filter(|run| run.body.is_none()) {
+                for ReadRun { slot, extent, file, .. } in reading.runs.iter().filter(|run| run.body.is_none())
+                {
                     let stream = self.streams.get(slot);
                     let Some(live) = stream.and_then(|it| Some(it.extents[it.find(extent)?])) else {
                         continue;
@@ -198,7 +195,7 @@ impl Log {
                         None => found.push(Decay {
                             slot: *slot,
                             through,
-                            what: format!("{} is damaged", segment_file(extent.place.segment)),
+                            what: format!("{} is damaged", file.name()),
                         }),
                     }
                 }

@@ -177,7 +177,12 @@ impl Stream {
             boot: row.boot,
             hard_state: row.hard_state,
             grant: row.grant,
-            founding: row.founded_at.map(alone).unwrap_or_default(),
+            founding: row
+                .founding
+                .as_deref()
+                .cloned()
+                .or_else(|| row.founded_at.map(alone))
+                .unwrap_or_default(),
             snapshot: row.snapshot.as_deref().cloned(),
             base: row.base,
             term_starts,

@@ -11,7 +11,7 @@ use raft_core::Span;
 use raft_core::journal::{Directory, DiskOp};
 
 use super::frames::{Draft, Frames, Sector, bytes_of};
-use super::layout::{Head, MAGIC, Manifest, Row, Slot, VERSION, kind, table_files};
+use super::layout::{Head, MAGIC, Manifest, Row, Slot, VERSION, kind, table_files, table_seed};
 use super::stream::Unsaved;
 use super::{Log, read_file};
 use crate::error::OpenError;
@@ -36,7 +36,7 @@ impl Log {
     /// Makes the manifest, all rows and all heads durable. All batches of the log must be durable by then.
     pub(super) fn write_table(&mut self, ops: &mut Vec<DiskOp>) {
         let mut draft = Draft::default();
-        draft.push_value(kind::MANIFEST, &self.manifest);
+        push_manifest(&mut draft, &self.manifest);
         for slot in self.unsaved.drain(..) {
             match self.streams.get_mut(&slot).map(|stream| (mem::take(&mut stream.unsaved), &stream.row)) {
                 Some((Unsaved::Head, row)) => _ = draft.push(kind::HEAD, |out| row.head.encode(slot, out)),
@@ -66,7 +66,7 @@ impl Log {
     fn all_rows(&self, sectors: u32) -> Draft {
         let mut draft = Draft::default();
         draft.push_value(kind::FORMAT, &(MAGIC, VERSION.to_le_bytes(), sectors));
-        draft.push_value(kind::MANIFEST, &self.manifest);
+        push_manifest(&mut draft, &self.manifest);
         for (slot, stream) in &self.streams {
             push_row(&mut draft, *slot, Some(&stream.row));
         }
@@ -74,10 +74,21 @@ impl Log {
     }
 }
 
+fn push_manifest(draft: &mut Draft, manifest: &Manifest) {
+    draft.push_value(kind::MANIFEST, manifest);
+    let laps = manifest.segments.iter().map(|segment| segment.lap);
+    if laps.clone().any(|lap| lap > 0) {
+        draft.push_value(kind::LAPS, &Vec::from_iter(laps));
+    }
+}
+
 fn push_row(draft: &mut Draft, slot: Slot, row: Option<&Row>) {
     draft.push_value(kind::ROW, &(slot, row));
     if let Some(row) = row.filter(|row| row.grant > Span(0)) {
         draft.push_value(kind::GRANT, &(slot, row.grant));
+    }
+    if let Some(founding) = row.and_then(|row| row.founding.as_ref()) {
+        draft.push_value(kind::FOUNDING, &(slot, founding));
     }
 }
 
@@ -87,7 +98,7 @@ impl Table {
         let start = self.used;
         self.used += draft.sectors();
         assert!(self.used <= self.sectors, "a batch lies within its table");
-        let bytes = draft.finish(self.generation, start);
+        let bytes = draft.finish(table_seed(self.generation), start);
         for file in table_files(self.generation) {
             ops.push(DiskOp::Write { file: file.clone(), offset: bytes_of(start), bytes: bytes.clone() });
             ops.push(DiskOp::Sync { file });
@@ -95,16 +106,19 @@ impl Table {
     }
 }
 
-pub(super) type Rows = BTreeMap<Slot, Row>;
+/// What a generation of the table says.
+pub(super) struct Contents {
+    pub(super) version: u32,
+    pub(super) manifest: Manifest,
+    pub(super) rows: BTreeMap<Slot, Row>,
+}
 
 /// Reads a generation. None if its first batch was never written in full.
-pub(super) fn read(
-    directory: &dyn Directory,
-    generation: u64,
-) -> Result<Option<(Manifest, Rows)>, OpenError> {
+pub(super) fn read(directory: &dyn Directory, generation: u64) -> Result<Option<Contents>, OpenError> {
     let [file, other] = table_files(generation);
-    let copy =
-        |file: &str| read_file(directory, file, BYTES_MAX).map(|bytes| Frames::read(generation, 0, &bytes));
+    let copy = |file: &str| {
+        read_file(directory, file, BYTES_MAX).map(|bytes| Frames::read(table_seed(generation), 0, &bytes))
+    };
     let (a, b) = (copy(&file)?, copy(&other)?);
     let frames = a
         .merge(b)
@@ -132,14 +146,20 @@ pub(super) fn read(
     if last.end < sectors && *frames.sector(last.end) == Sector::Damaged {
         return Err(lost(last.end));
     }
-    replay(&frames, end).map(Some).ok_or_else(|| unknown("one of its records".into()))
+    let contents = version.and_then(|version| replay(&frames, end, version));
+    contents.map(Some).ok_or_else(|| unknown("one of its records".into()))
 }
 
-fn replay(frames: &Frames, end: u32) -> Option<(Manifest, Rows)> {
-    let (mut manifest, mut rows) = (None, Rows::new());
+fn replay(frames: &Frames, end: u32, version: u32) -> Option<Contents> {
+    let (mut manifest, mut rows) = (None::<Manifest>, BTreeMap::<Slot, Row>::new());
     for found in frames.records(end).skip(1) {
         match found.kind {
             kind::MANIFEST => manifest = Some(record::decode(found.body)?),
+            kind::LAPS => {
+                let laps: Vec<u64> = record::decode(found.body)?;
+                let segments = &mut manifest.as_mut().filter(|it| it.segments.len() == laps.len())?.segments;
+                segments.iter_mut().zip(laps).for_each(|(segment, lap)| segment.lap = lap);
+            }
             kind::ROW => match record::decode(found.body)? {
                 (slot, Some(row)) => drop(rows.insert(slot, row)),
                 (slot, None) => drop(rows.remove(&slot)),
@@ -152,10 +172,14 @@ fn replay(frames: &Frames, end: u32) -> Option<(Manifest, Rows)> {
                 let (slot, grant): (Slot, Span) = record::decode(found.body)?;
                 rows.get_mut(&slot).filter(|_| grant.0 < 1 << 48)?.grant = grant;
             }
+            kind::FOUNDING => {
+                let (slot, founding): (Slot, _) = record::decode(found.body)?;
+                rows.get_mut(&slot)?.founding = Some(founding);
+            }
             _ => return None,
         }
     }
     let manifest = manifest.filter(Manifest::is_possible)?;
     let are_possible = rows.iter().all(|(slot, row)| *slot <= manifest.last_slot && row.is_possible());
-    are_possible.then_some((manifest, rows))
+    are_possible.then_some(Contents { version, manifest, rows })
 }

@@ -55,6 +55,25 @@ fn an_unreadable_sector_in_a_table_or_a_snapshot_is_repaired() {
     }
 }
 
+/// The last batch has its entries in one block, and only its second list of groups in the next.
+#[test]
+fn a_bad_block_at_the_end_of_the_log_hits_only_the_groups_that_have_written_there() {
+    for (blocks_before_end, hit) in [(1, 0), (2, 1)] {
+        let mut cluster = Cluster::new(3, Options::default());
+        let ids = cluster.found(6);
+        cluster.commit(0, &ids[..1], "abc");
+        cluster.commit(0, &ids[..1], "abc");
+        let (file, end) = end_of(&cluster, 1, "log-");
+        let start = end.next_multiple_of(4_096) - blocks_before_end * 4_096;
+        cluster.machines[1].disk.bad_sectors = Some((file, start..start + 4_096));
+        cluster.start(1);
+        cluster.pass(MS);
+        let damaged =
+            cluster.machines[1].events.iter().filter(|(_, event)| matches!(event, Event::Damaged(_)));
+        assert_eq!(Vec::from_iter(damaged.map(|(id, _)| *id)), ids[..hit]);
+    }
+}
+
 #[test]
 fn a_file_that_cannot_be_opened_is_no_damage() {
     let mut cluster = Cluster::new(3, small());

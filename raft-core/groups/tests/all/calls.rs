@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, MS};
 
 pub(crate) fn small() -> Options {
     let mut options = Options::default();
-    (options.segment_bytes, options.batch_bytes_max) = (16 << 10, 2 << 10);
+    (options.segment_bytes, options.batch_bytes_max) = (32 << 10, 2 << 10);
     (options.replica.snapshot_after_bytes, options.replica.raft.trailing_entries) = (8 << 10, 1);
     options
 }
@@ -274,8 +274,8 @@ fn a_short_file_in_use_is_damaged_though_it_ends_in_zeros() {
 }
 
 #[test]
-fn damage_behind_zeros_at_the_end_of_the_log_may_be_a_lost_batch_unless_it_is_far_away() {
-    for (zeros, is_hit) in [(0, true), (3, true), (127, true), (128, false)] {
+fn damage_behind_zeros_at_the_end_of_the_log_may_be_a_lost_batch_if_it_is_near_and_in_two_blocks() {
+    for (zeros, is_hit) in [(0, false), (6, true), (7, false), (126, true), (134, false)] {
         let mut cluster = Cluster::new(3, Options::default());
         cluster.found(1);
         let file = cluster.machines[0].disk.files.get_mut("log-00000000000000000001").unwrap();

@@ -4,7 +4,7 @@ use raft_core::Target;
 use raft_groups::{Event, Groups};
 
 use crate::calls::small;
-use crate::cluster::{BULKY, Cluster, MS};
+use crate::cluster::{Cluster, MS};
 use crate::disks::with_laggard;
 
 #[test]
@@ -35,26 +35,6 @@ fn known_defect_one_congested_link_pauses_the_balancing_among_other_nodes() {
         (1..3).for_each(|at| cluster.call(at, |groups, _| groups.drain(round < 10)));
     }
     assert_eq!(cluster.leaders()[1..3], [0, 0]);
-}
-
-#[test]
-fn known_defect_a_restart_discards_a_partly_received_snapshot() {
-    let mut cluster = Cluster::new(4, small());
-    cluster.machines.iter_mut().for_each(|machine| machine.disk.initial_sum = BULKY);
-    let id = cluster.found(1)[0];
-    cluster.call(0, |groups, now| groups.take_snapshot(now, id)).unwrap();
-    cluster.rest();
-    let has_file =
-        |cluster: &Cluster| cluster.machines[3].disk.files.keys().any(|name| name.contains("snapshot"));
-    cluster.machines[3].delay = 50 * MS;
-    cluster.enter(3, id, None);
-    cluster.until(&has_file);
-    assert!(cluster.call(3, |groups, _| groups.replica(id).unwrap().raft().is_receiving_snapshot()));
-    cluster.machines[3].is_cut_off = true;
-    cluster.pass(100 * MS);
-    cluster.start(3);
-    cluster.pass(1_000 * MS);
-    assert!(!has_file(&cluster));
 }
 
 #[test]

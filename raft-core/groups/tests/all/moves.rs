@@ -1,10 +1,10 @@
 //! A call of `enter` does what was asked, once; and groups rest beside a member that no longer exists.
 
 use raft_core::{NodeId, Target};
-use raft_groups::{EnterRefusal, Event, GroupId};
+use raft_groups::{EnterRefusal, Event, GroupId, Options};
 
 use crate::calls::small;
-use crate::cluster::{Cluster, MS};
+use crate::cluster::{BULKY, Cluster, MS};
 
 fn outcome(cluster: &mut Cluster, at: usize) -> Event {
     cluster.event(at, |event| matches!(event, Event::Entered | Event::NotEntered(_)))
@@ -170,4 +170,55 @@ fn a_call_whose_replica_has_stopped_moves_nothing_at_a_later_restart() {
     cluster.call(3, |groups, now| groups.restart(now, id)).unwrap();
     cluster.pass(5_000 * MS);
     assert_eq!(cluster.voters(1, id), before);
+}
+
+#[test]
+fn a_snapshot_transfer_goes_on_after_a_restart_of_its_receiver() {
+    let mut options = Options::default();
+    options.replica.raft.chunk_bytes_max = 16 << 10;
+    let mut cluster = Cluster::new(4, options);
+    let id = cluster.found(1)[0];
+    cluster.commit(0, &[id], &"x".repeat(BULKY as usize));
+    (0..3).for_each(|at| cluster.call(at, |groups, now| groups.take_snapshot(now, id)).unwrap());
+    cluster.rest();
+    cluster.machines.iter_mut().for_each(|machine| machine.slowness = 1);
+    let received = |cluster: &Cluster| {
+        let snapshots = cluster.machines[3].disk.files.iter().filter(|(name, _)| name.contains("snapshot"));
+        snapshots.map(|(_, bytes)| bytes.len() as u64).sum::<u64>()
+    };
+    cluster.enter(3, id, Some(2));
+    cluster.until(&|cluster| received(cluster) > BULKY * 3 / 4);
+    let before = cluster.machines[0].datagrams;
+    cluster.start(3);
+    cluster.enter(3, id, Some(2));
+    cluster.event(3, |event| *event == Event::Entered);
+    let sent = (cluster.machines[0].datagrams - before) * 1_200;
+    assert!(sent < BULKY * 2 / 3, "about {sent} bytes");
+    assert_eq!(cluster.commit(3, &[id], "")[0].0, BULKY);
+}
+
+#[test]
+fn a_replica_that_has_missed_the_replacement_of_all_members_learns_that_it_has_left() {
+    for is_restarted in [false, true] {
+        let mut cluster = Cluster::new(5, small());
+        let id = cluster.found(1)[0];
+        cluster.machines[2].is_cut_off = true;
+        for (new, old) in [(3, 0), (4, 1), (0, 2)] {
+            cluster.enter(new, id, Some(old));
+            assert_eq!(outcome(&mut cluster, new), Event::Entered);
+            if old != 2 {
+                cluster.call(old as usize, |groups, now| groups.force_remove(now, id)).unwrap();
+                cluster.event(old as usize, |event| *event == Event::Removed);
+            }
+        }
+        cluster.machines[2].is_cut_off = false;
+        if is_restarted {
+            cluster.start(2);
+        }
+        let is_removed = (0..30).any(|_| {
+            cluster.pass(50 * MS);
+            cluster.call(2, |groups, now| groups.remove(now, id)).is_ok()
+        });
+        assert!(is_removed, "restarted: {is_restarted}");
+    }
 }

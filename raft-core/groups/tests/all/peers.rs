@@ -48,3 +48,28 @@ fn snapshots_for_a_slow_node_do_not_hold_up_one_for_another_node() {
     assert!(before <= 10, "it has waited for {before} of the 40 other snapshots");
     cluster.until(&|cluster| ids[1..].iter().all(|id| has_state(cluster, 3, *id)));
 }
+
+/// The groups never fall quiet, and their heartbeats and answers need about twice what the lines carry.
+#[test]
+fn heartbeats_do_not_pile_up_in_a_slow_link() {
+    let mut cluster = Cluster::new(3, Options::default());
+    let ids = cluster.found(90);
+    cluster.options.replica.raft.quiescence = false;
+    (0..3).for_each(|at| cluster.start(at));
+    cluster.commit(0, &ids, "x");
+    cluster.pass(1_000 * MS);
+    let term_of =
+        |cluster: &Cluster, id| cluster.running().next().unwrap().replica(id).unwrap().raft().term();
+    let terms = Vec::from_iter(ids.iter().map(|id| term_of(&cluster, *id)));
+    cluster.machines.iter_mut().for_each(|machine| machine.slowness = 24);
+    let mut longest = 0;
+    for _ in 0..100 {
+        cluster.pass(100 * MS);
+        let queues = cluster.running().flat_map(|groups| groups.links()).map(|(_, link)| link.queue_bytes);
+        longest = queues.fold(longest, u64::max);
+    }
+    let kept = ids.iter().zip(terms).filter(|(id, term)| term_of(&cluster, **id) == *term).count();
+    println!("the longest queue has {longest} bytes, and {kept} groups keep their leader");
+    assert!(longest < 32 << 10, "{longest}");
+    assert_eq!(kept, ids.len());
+}

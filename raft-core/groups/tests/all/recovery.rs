@@ -87,7 +87,7 @@ fn a_replica_that_has_just_started_or_has_stopped_or_is_empty_gets_no_bootstrap_
 fn a_bootstrap_that_fails_discards_nothing() {
     let mut cluster = Cluster::new(1, small());
     let id = cluster.call(0, |groups, now| groups.found(now, 0)).unwrap();
-    (0..30).for_each(|_| _ = cluster.commit(0, &[id], "abc"));
+    (0..10).for_each(|_| _ = cluster.commit(0, &[id], "abc"));
     cluster.rest();
     let first = cluster.machines[0].disk.files.keys().find(|name| name.starts_with("log-")).unwrap().clone();
     let bytes = cluster.machines[0].disk.files.remove(&first).unwrap();
@@ -103,7 +103,7 @@ fn a_bootstrap_that_fails_discards_nothing() {
     assert_eq!(stop_of(&mut cluster, 0), StopReason::UnfinishedBootstrap);
     cluster.pass(3_000 * MS);
     cluster.bootstrap(0, id).unwrap();
-    assert_eq!(cluster.commit(0, &[id], "")[0].0, 90);
+    assert_eq!(cluster.commit(0, &[id], "")[0].0, 30);
 }
 
 #[test]

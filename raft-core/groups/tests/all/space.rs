@@ -202,17 +202,17 @@ fn a_voter_that_has_lost_its_snapshot_is_repaired_on_a_low_disk() {
 #[test]
 fn a_full_disk_is_noticed_although_each_batch_begins_a_segment() {
     let mut options = small();
-    (options.segment_bytes, options.batch_bytes_max) = (8 << 10, 4 << 10);
+    (options.segment_bytes, options.batch_bytes_max) = (32 << 10, 16 << 10);
     let mut cluster = Cluster::new(1, options);
     let ids =
         Vec::from_iter((0..60).map(|tag| cluster.call(0, |groups, now| groups.found(now, tag)).unwrap()));
     cluster.rest();
     fill_disk(&mut cluster, 0);
     for id in &ids {
-        cluster.call(0, |groups, now| groups.propose(now, *id, None, &"x".repeat(4_000))).unwrap();
+        cluster.call(0, |groups, now| groups.propose(now, *id, None, &"x".repeat(16_000))).unwrap();
     }
     cluster.pass(1_000 * MS);
     assert!(cluster.call(0, |groups, _| groups.figures().is_disk_low));
     cluster.machines[0].disk.capacity = None;
-    assert!(cluster.commit(0, &ids, "").iter().all(|(sum, _)| *sum == 4_000));
+    assert!(cluster.commit(0, &ids, "").iter().all(|(sum, _)| *sum == 16_000));
 }

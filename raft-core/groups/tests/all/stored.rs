@@ -1,4 +1,4 @@
-//! Directories of format versions 1 to 3 open, and one that can't be used is refused as what it is.
+//! Directories of format versions 1 to 4 open, and one that can't be used is refused as what it is.
 
 use std::assert_matches;
 use std::fs;
@@ -80,14 +80,36 @@ fn version_3_opens_with_the_flag_of_a_copy() {
     assert!(!is_copy(&cluster), "its election clears the flag");
 }
 
+/// One of two founders with an empty log, and a sole voter whose last commands are in a recycled file. The other log file is a spare.
+#[test]
+fn version_4_opens_with_its_founders_and_a_recycled_file() {
+    let mut cluster = Cluster::new(1, small());
+    cluster.machines[0].disk.files = stored("tests/version-4");
+    cluster.start(0);
+    let seats = cluster.call(0, |groups, _| groups.seats().collect::<Vec<_>>());
+    assert_eq!(cluster.commit(0, &[seats[1].group], "")[0].0, 60_000);
+    assert_eq!(cluster.voters(0, seats[0].group), [0, 1]);
+}
+
+/// Before version 4, a batch could lie within one block, so two damaged sectors anywhere after the last batch may have been a later one.
+#[test]
+fn damage_within_one_block_after_the_end_of_an_old_log_may_be_a_lost_batch() {
+    let mut files = version_1();
+    let log = files.get_mut(crate::disks::FIRST_SEGMENT).unwrap();
+    let end = log.chunks(512).position(|sector| sector == [0; 512]).unwrap();
+    log[end.next_multiple_of(2) * 512..][..1_024].fill(7);
+    let replicas = Recovery::start(small(), owner(0), &files).unwrap().verify(&files);
+    assert!(replicas.iter().all(|(_, damage)| damage.is_some()));
+}
+
 #[test]
 fn a_later_version_is_refused_as_such() {
     let refused = refusal(|name, table| {
-        table[18 + 5 + 8] = 4;
+        table[18 + 5 + 8] = 5;
         let checksum = xxh3_64(&table[8..512]) ^ xxh3_64_with_seed(&[0; 4], name[6..26].parse().unwrap());
         table[..8].copy_from_slice(&checksum.to_le_bytes());
     });
-    assert_matches!(&refused, Some(OpenError::Unsupported { what, .. }) if what == "format version 4");
+    assert_matches!(&refused, Some(OpenError::Unsupported { what, .. }) if what == "format version 5");
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! A journal whose writes go to a log of many groups. It keeps its queue and its snapshot files.
 
+use alloc::boxed::Box;
 use alloc::string::String;
 use alloc::vec::Vec;
 use core::mem;
@@ -11,7 +12,7 @@ use crate::heard::Knowledge;
 use crate::journal::hard_state::{HardStateRecord, LogMark};
 use crate::journal::layout::Layout;
 use crate::journal::segment::Base;
-use crate::journal::snapshot::{self, Home};
+use crate::journal::snapshot::{self, Home, Incoming};
 use crate::journal::snapshot_files::SnapshotFiles;
 use crate::journal::{Directory, JournalConfig};
 use crate::membership::Configuration;
@@ -111,6 +112,26 @@ fn check_snapshot(home: Home, named: &SnapshotMeta, directory: &dyn Directory) -
 }
 
 impl Journal {
+    /// Continues the newest snapshot transfer among the files with these serials, and returns its serial. Call it on the result of
+    /// [`SharedStart::open`].
+    #[doc(hidden)]
+    pub fn resume_transfer(
+        &mut self,
+        disk: &mut Restored,
+        directory: &dyn Directory,
+        serials: &[u64],
+    ) -> Option<u64> {
+        let resume = |serial: &u64| {
+            Incoming::resume(Home::new(disk.identity, *serial), directory, self.base.last.index)
+        };
+        let others = serials.iter().filter(|serial| **serial != self.base.file);
+        let (incoming, resumed) = others.filter_map(resume).max_by_key(|(incoming, _)| incoming.serial)?;
+        let serial = incoming.serial;
+        self.snapshots.resume(incoming);
+        disk.resumed = Some(Box::new(resumed));
+        Some(serial)
+    }
+
     pub(crate) fn has_write(&self) -> bool {
         !self.queue.is_empty()
     }

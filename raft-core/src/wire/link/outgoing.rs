@@ -147,6 +147,12 @@ impl Outgoing {
         queue.messages.get(queue.unsent.0)?.name
     }
 
+    /// How many messages of a lane were not yet sent in full.
+    #[cfg(feature = "groups")]
+    pub(in crate::wire) fn unsent(&self, lane: usize) -> usize {
+        self.lanes[lane].messages.len() - self.lanes[lane].unsent.0
+    }
+
     /// Drops the messages of a lane. The peer skips those that it lacks.
     pub(in crate::wire) fn clear_lane(&mut self, lane: Lane) {
         let queue = &mut self.lanes[lane as usize];

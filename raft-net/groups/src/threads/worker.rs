@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use raft_core::journal::{Batch, Directory, DiskOp, ReadFailed};
 use raft_core::replica::store::StoreError;
-use raft_groups::{Host, Job, JobKind, Seat, free_reserve};
+use raft_groups::{Host, Job, JobKind, Seat, free_reserve, is_worth_zeros};
 use raft_net::shared::Files;
 
 use super::SLICE;
@@ -56,7 +56,7 @@ impl<S: Machine> Worker<S> {
         loop {
             match batches.recv_timeout(CHECK_EVERY.saturating_sub(checked.elapsed())) {
                 Ok(Batch { ops }) => {
-                    ops.iter().try_for_each(|op| self.perform_for_batch(op))?;
+                    ops.iter().try_for_each(|op| self.perform_for_batch(op, &ops))?;
                     let syncs =
                         ops.iter().filter(|op| matches!(op, DiskOp::Sync { .. } | DiskOp::SyncDirectory));
                     let _ = self.inputs.send(Input::BatchDone { syncs: syncs.count() as u64 });
@@ -72,10 +72,9 @@ impl<S: Machine> Worker<S> {
         }
     }
 
-    fn perform_for_batch(&mut self, op: &DiskOp) -> Result<(), String> {
-        if !matches!(op, DiskOp::Create { .. }) {
-            return self.perform(op);
-        }
+    fn perform_for_batch(&mut self, op: &DiskOp, batch: &[DiskOp]) -> Result<(), String> {
+        let DiskOp::Create { file, .. } = op else { return self.perform(op) };
+        self.files.set_writes_zeros(is_worth_zeros(batch, file));
         while !self.perform_if_space(op)? {
             let Some(removal) = free_reserve(self) else { return self.perform(op) };
             self.perform(&removal)?;

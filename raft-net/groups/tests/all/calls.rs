@@ -226,3 +226,21 @@ async fn groups_follow_the_feature_level_of_the_root() {
     set_level(&root, FeatureLevel::LATEST).await;
     until("the group has the level of the root", async || level().await == FeatureLevel::LATEST).await;
 }
+
+#[tokio::test]
+async fn a_group_that_is_founded_together_survives_the_loss_of_its_first_founder() {
+    let cluster = Cluster::initialised(3);
+    let (nodes, mut founders, mut ids) = (start_all(&cluster).await, Vec::new(), Vec::new());
+    for node in &nodes {
+        founders.push(node.new_founder().await.unwrap());
+    }
+    for node in &nodes {
+        ids.push(node.found_together(&founders, 7).await.unwrap().id());
+    }
+    assert_eq!(ids, [ids[0]; 3]);
+    let repeated = nodes[1].found_together(&founders, 7).await.err();
+    assert_eq!(repeated, Some(CallError::Group(GroupError::Exists(ids[0]))));
+    assert_eq!(at(&nodes[2], ids[0]).connect().propose(5).await, Ok(0));
+    nodes[0].force_remove(ids[0]).await.unwrap();
+    assert_eq!(tokens(&nodes[1], ids[0]).await, [5]);
+}

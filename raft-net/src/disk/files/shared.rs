@@ -147,6 +147,11 @@ impl Files {
         self.writer.iter_mut().for_each(DataFiles::renew_origin);
     }
 
+    /// Sets whether the next new files are filled with zeros, or only allocated.
+    pub fn set_writes_zeros(&mut self, writes_zeros: bool) {
+        self.writer.iter_mut().for_each(|writer| writer.writes_zeros = writes_zeros);
+    }
+
     /// Repeats that when it is due. The thread of the log calls it regularly.
     pub fn refresh_origin(&mut self) {
         self.writer.iter_mut().for_each(DataFiles::refresh_origin);

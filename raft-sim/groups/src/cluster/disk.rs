@@ -88,8 +88,8 @@ impl Disk {
             self.lacked_space = Some(work);
             return Err(Mishap::Error);
         }
-        let follows_removal =
-            self.has_removed_segment && matches!(op, DiskOp::Write { file, .. } if file.starts_with("log-"));
+        // The first write of a segment may overwrite an earlier one.
+        let follows_removal = matches!(op, DiskOp::Write { file, offset, .. } if file.starts_with("log-") && (self.has_removed_segment || *offset == 0));
         self.has_removed_segment = matches!(op, DiskOp::Remove { file } if file.starts_with("log-"));
         let strikes = |fuse: &mut Fuse| {
             (fuse.work == work && fuse.after == 0) || (fuse.work == Work::Collection && follows_removal)

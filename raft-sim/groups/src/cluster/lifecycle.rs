@@ -61,6 +61,9 @@ impl Cluster<'_> {
         assert!(machine.ops.is_empty(), "one batch is under way at a time");
         machine.has_table =
             ops.iter().any(|op| matches!(op, DiskOp::Write { file, .. } if file.starts_with("table-")));
+        if let Some(file) = recycled_file(&ops).filter(|_| machine.recovery.is_none()) {
+            self.judge.recycles(&mut self.env, node, file);
+        }
         machine.ops = ops.into();
         self.env.world.add(node, Input::Disk);
     }
@@ -173,6 +176,16 @@ impl Cluster<'_> {
             env.world.inputs.faults.fit_capacity(node, files);
         }
     }
+}
+
+/// The file of the log that a batch writes from its beginning, and does not create.
+fn recycled_file(ops: &[DiskOp]) -> Option<&str> {
+    let is_created =
+        |name: &str| ops.iter().any(|op| matches!(op, DiskOp::Create { file, .. } if file == name));
+    let mut begun = ops
+        .iter()
+        .filter_map(|op| if let DiskOp::Write { file, offset: 0, .. } = op { Some(&**file) } else { None });
+    begun.find(|file| file.starts_with("log-") && !is_created(file))
 }
 
 /// Jobs on other threads may run after such an operation, and take the space that the batch needs.

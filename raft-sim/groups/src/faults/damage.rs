@@ -2,10 +2,13 @@
 
 use std::ops::Range;
 
+use raft_sim_world::dice::Dice;
 use raft_sim_world::disk::SECTOR;
 use raft_sim_world::trace::What;
 
 use crate::cluster::{Cluster, UNREADABLE};
+
+const BLOCK_SECTORS: usize = 8;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Damage {
@@ -24,15 +27,16 @@ pub(super) fn strike(cluster: &mut Cluster<'_>, node: usize, is_unreadable: bool
     let files: Vec<&str> = machine.disk.files.names().filter(|file| file.starts_with(kind)).collect();
     // The end of the log has the most ways to go wrong.
     let is_at_end = dice.one_in(2);
-    let Some(file) =
-        files.iter().rev().nth(if is_at_end && kind == "log-" { 0 } else { dice.place(files.len()) })
-    else {
+    let medium = &cluster.judge.disks[node].medium;
+    let any = |dice: &mut Dice| files.iter().rev().nth(dice.place(files.len())).map(|file| file.to_string());
+    let Some(file) = (if is_at_end && kind == "log-" { medium.last_file() } else { any(dice) }) else {
         return;
     };
-    let (file, bytes) = (file.to_string(), machine.disk.files.read(file).unwrap_or_default());
-    let Some(last) = bytes.chunks(SECTOR).rposition(|sector| sector != [0; SECTOR]) else { return };
-    let first = last - dice.place(if is_at_end { last.min(5) } else { last } + 1);
-    let sectors = first..(first + dice.pick(&[1, 1, 2, 4])).min(last + 1);
+    let Some(last) = medium.last_written(&file, machine.disk.files.read(&file).unwrap_or_default()) else {
+        return;
+    };
+    let first = last - dice.place(if is_at_end { last.min(2 * BLOCK_SECTORS) } else { last } + 1);
+    let sectors = first..(first + dice.pick(&[1, 1, 2, 4, BLOCK_SECTORS])).min(last + 1);
     let damage = if is_unreadable {
         Damage::Unreadable
     } else {
@@ -60,17 +64,14 @@ pub(crate) fn uncover(cluster: &mut Cluster<'_>) {
     }
 }
 
-/// Damages the last two sectors that the log has written, and the two after them.
+/// Damages the last two sectors that the log has written, and a block after them.
 pub(crate) fn damage_end_of_log(cluster: &mut Cluster<'_>, node: usize) {
-    let files = &cluster.machines[node].disk.files;
-    let Some(file) = files.names().filter(|file| file.starts_with("log-")).last().map(String::from) else {
-        return;
-    };
-    let mut sectors = files.read(&file).unwrap_or_default().chunks(SECTOR);
-    let count = sectors.len();
-    let end = sectors.rposition(|sector| sector != [0; SECTOR]).map_or(0, |last| last + 1);
+    let medium = &cluster.judge.disks[node].medium;
+    let Some(file) = medium.last_file() else { return };
+    let bytes = cluster.machines[node].disk.files.read(&file).unwrap_or_default();
+    let (count, end) = (bytes.len() / SECTOR, medium.last_written(&file, bytes).map_or(0, |last| last + 1));
     let damage = cluster.env.world.dice.pick(&[Damage::Bit, Damage::Unreadable]);
-    change(cluster, node, &file, damage, end.saturating_sub(2)..count.min(end + 2));
+    change(cluster, node, &file, damage, end.saturating_sub(2)..count.min(end + BLOCK_SECTORS));
 }
 
 fn change(cluster: &mut Cluster<'_>, node: usize, file: &str, damage: Damage, sectors: Range<usize>) {

@@ -12,6 +12,7 @@ use crate::plan::TIMEOUT;
 
 /// The log has at most twice its live bytes, and so many segments more.
 const SPARE_SEGMENTS: u64 = 6;
+const SEGMENT_BYTES_MIN: u64 = 32 << 10;
 /// A leader appends its first entry and its configurations without asking for room.
 const OWN_ENTRIES_BYTES: u64 = 256;
 
@@ -84,10 +85,9 @@ impl Judge {
         };
         let segments = disk.names().filter(|file| file.starts_with("log-") && !is_kept(file));
         let bytes: u64 = segments.filter_map(|file| disk.read(file)).map(|bytes| bytes.len() as u64).sum();
-        let live = medium.live_bytes();
-        if bytes > 2 * live + SPARE_SEGMENTS * options.segment_bytes {
-            let what =
-                format!("has {bytes} bytes in segments of {}, and {live} are live", options.segment_bytes);
+        let (live, segment_bytes) = (medium.live_bytes(), options.segment_bytes.max(SEGMENT_BYTES_MIN));
+        if bytes > 2 * live + SPARE_SEGMENTS * segment_bytes {
+            let what = format!("has {bytes} bytes in segments of {segment_bytes}, and {live} are live");
             env.breach("log-length", None, node, &what);
         }
         let is_gone = |slot| medium.rows.get(&slot).is_none_or(|row| row.is_removed);

@@ -12,7 +12,7 @@ use raft_sim_world::trace::{DiskAction, What};
 use super::excuses::{SILENT_LOSS, UNNOTICED_ROLLBACK};
 use super::{Judge, Phase};
 use crate::env::Env;
-use crate::medium::{Medium, Row};
+use crate::medium::{Harm, Medium, Row};
 
 #[derive(Clone, Default)]
 pub(crate) struct DiskRecord {
@@ -27,6 +27,8 @@ pub(crate) struct DiskRecord {
     pub(super) damaged: BTreeSet<String>,
     /// By file and sector: the bytes before any damage since the last recovery. Two faults together may take more than each alone.
     originals: BTreeMap<String, BTreeMap<usize, Vec<u8>>>,
+    /// The file that the batch under way recycles. The medium learns of its new lap only when that batch has ended.
+    recycled: Option<String>,
     /// When the tail has lost heads of which nobody knows the groups. Until the next recovery, new replicas are among them.
     pub(super) all_hit: Option<u64>,
     /// The replicas that the last recovery has found, unless a rollback was found since.
@@ -37,9 +39,20 @@ pub(crate) struct DiskRecord {
 }
 
 impl Judge {
+    /// A batch begins a segment in the file of an earlier one. Damage that nobody has noticed there is now damage after the end of the log.
+    pub(crate) fn recycles(&mut self, env: &mut Env, node: usize, file: &str) {
+        env.count("seen: a file of the log is recycled");
+        let disk = &mut self.disks[node];
+        disk.recycled = Some(file.into());
+        disk.originals.remove(file);
+        if disk.damaged.contains(file) {
+            self.note_harm(env, node, &Harm { hits_all: true, ..Harm::default() }, true);
+        }
+    }
+
     /// A batch has ended. Its table counts before its segment.
     pub(crate) fn batch_done(&mut self, env: &mut Env, node: usize, disk: &VirtualDisk, has_table: bool) {
-        self.disks[node].wrote = env.now();
+        (self.disks[node].wrote, self.disks[node].recycled) = (env.now(), None);
         if has_table {
             for slot in self.disks[node].medium.follow_table(disk) {
                 self.check_snapshot(env, node, slot, disk);
@@ -114,7 +127,7 @@ impl Judge {
         }
         self.find_silent_losses(node, &medium);
         let record = &mut self.disks[node];
-        (record.has_blank_table, record.all_hit, record.originals) = Default::default();
+        (record.has_blank_table, record.all_hit, record.originals, record.recycled) = Default::default();
         (record.medium, record.recovered, record.hit_tables) = (medium, env.now(), [false; 2]);
         record.trusted = record.medium.rows.values().map(|row| row.identity.member).collect();
         let has_returned = |row: &&Row| !row.is_removed && record.gone.contains(&row.identity.member);
@@ -199,7 +212,13 @@ impl Judge {
             }
         }
         disk.damaged.insert(file.into());
-        let harm = disk.medium.harm(file, &whole, after);
+        let mut harm = disk.medium.harm(file, &whole, after);
+        harm.hits_all |= disk.recycled.as_deref() == Some(file);
+        self.note_harm(env, node, &harm, was_synced);
+    }
+
+    fn note_harm(&mut self, env: &mut Env, node: usize, harm: &Harm, was_synced: bool) {
+        let disk = &mut self.disks[node];
         disk.all_hit = harm.hits_all.then_some(env.now()).or(disk.all_hit);
         for group in &mut self.groups {
             let Some(seat) = &mut group.seats[node] else { continue };

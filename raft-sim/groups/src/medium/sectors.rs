@@ -8,6 +8,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 const HEADER: usize = 18;
 const CONTENT: usize = SECTOR - HEADER;
 pub(super) const RECORD_HEADER: usize = 5;
+const LAP_FACTOR: u64 = 0x9E37_79B9_7F4A_7C15;
 
 /// A record whose sectors are all intact.
 #[derive(PartialEq, Eq)]
@@ -19,15 +20,30 @@ pub(super) struct Record {
     pub(super) body: Vec<u8>,
 }
 
-/// The copies of a file, and the seed of their checksums.
-pub(super) struct File<'a>(pub(super) [Option<&'a [u8]>; 2], pub(super) u64);
+/// The copies of a file, and what their checksums depend on.
+pub(super) struct File<'a> {
+    pub(super) copies: [Option<&'a [u8]>; 2],
+    pub(super) seed: u64,
+    pub(super) lap: u64,
+}
 
 impl File<'_> {
+    fn copies_of(&self, number: usize) -> impl Iterator<Item = &[u8]> {
+        self.copies.iter().filter_map(move |copy| (*copy)?.get(number * SECTOR..(number + 1) * SECTOR))
+    }
+
+    fn is_intact(&self, number: usize, bytes: &[u8], mut laps: Range<u64>) -> bool {
+        let hash = xxh3_64(&bytes[8..]) ^ xxh3_64_with_seed(&(number as u32).to_le_bytes(), self.seed);
+        laps.any(|lap| bytes[..8] == (hash ^ lap.wrapping_mul(LAP_FACTOR)).to_le_bytes())
+    }
+
     fn sector(&self, number: usize) -> Option<&[u8]> {
-        let place = xxh3_64_with_seed(&(number as u32).to_le_bytes(), self.1);
-        let mut copies =
-            self.0.iter().filter_map(|copy| (*copy)?.get(number * SECTOR..(number + 1) * SECTOR));
-        copies.find(|bytes| bytes[..8] == (xxh3_64(&bytes[8..]) ^ place).to_le_bytes())
+        self.copies_of(number).find(|bytes| self.is_intact(number, bytes, self.lap..self.lap + 1))
+    }
+
+    /// Whether a sector has zeros, or what an earlier lap has written.
+    pub(super) fn is_blank(&self, number: usize) -> bool {
+        self.copies_of(number).any(|bytes| bytes == [0; SECTOR] || self.is_intact(number, bytes, 0..self.lap))
     }
 
     /// The records from a sector on, up to the first one that is not intact; and the number of that one.
@@ -52,7 +68,7 @@ impl File<'_> {
     /// All records, also behind damage.
     pub(super) fn records(&self) -> Vec<Record> {
         let (mut all, mut next) = (Vec::new(), 0);
-        while next * SECTOR < self.0[0].map_or(0, <[u8]>::len) {
+        while next * SECTOR < self.copies[0].map_or(0, <[u8]>::len) {
             let (records, end) = self.stretch(next);
             all.extend(records);
             next = end + 1;

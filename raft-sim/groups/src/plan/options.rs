@@ -22,7 +22,7 @@ pub(super) fn draw(dice: &mut Dice, command_bytes: u64, state_bytes: u64) -> Gro
         snapshot_after_bytes: dice.pick(&[512, 2 << 10, 8 << 10, 1 << 20]),
         digest_every: dice.pick(&[8, 32]),
         memory_bytes_max: chunk.max(2 * command) * dice.pick(&[8, 16, 64, 4_096]),
-        segment_bytes: dice.pick(&[8 << 10, 8 << 10, 16 << 10, 32 << 10]),
+        segment_bytes: dice.pick(&[8 << 10, 32 << 10, 32 << 10, 64 << 10]),
         batch_bytes_max: dice.pick(&[1 << 10, 4 << 10, 64 << 10]),
         log_bytes_max: dice.pick(&[0, 8 << 10, 8 << 10, 64 << 10, 64 << 10, 1 << 30, 1 << 30]),
         copies_max: dice.pick(&[1, 1, 2]),

@@ -25,7 +25,7 @@
 //! | | raft-groups | raft-rs on raft-engine |
 //! |---|---|---|
 //! | messages | its link: datagrams of 1,200 bytes, checksums, acknowledgements, congestion control | protobuf, decoded without a copy of the command; the work of TCP is left out |
-//! | log files | 16 MiB, filled with zeros first, as in raft-net; a mirrored table | 128 MiB, allocated in steps, not filled |
+//! | log files | 16 MiB, recycled; a new one is filled with zeros unless batches are large, as in raft-net; a mirrored table | 128 MiB, allocated in steps, not filled |
 //! | a batch | about 1 MiB at most | no limit |
 //! | applied entries in memory | up to 16 KiB a replica | only those that a follower lacks |
 //! | requests | tickets, timeouts and limits on memory; the leader decodes each command once more, as a check | none of these |

@@ -13,10 +13,12 @@ use std::time::{self, Duration};
 
 use bytes::Bytes;
 use raft_compare::tally::{Command, Tally};
-use raft_core::journal::Batch;
+use raft_core::journal::{Batch, DiskOp};
 use raft_core::replica::Outcome;
 use raft_core::{Incarnation, Instant, Member, NodeId, Span};
-use raft_groups::{Action, Event, GroupError, GroupId, Groups, Host, Job, JobKind, Options, Recovery};
+use raft_groups::{
+    Action, Event, GroupError, GroupId, Groups, Host, Job, JobKind, Options, Recovery, is_worth_zeros,
+};
 
 use self::files::Files;
 use crate::Result;
@@ -88,9 +90,15 @@ impl Node for Ours {
     }
 
     fn perform(files: &mut Files, work: &mut Work) -> Result {
-        files.writes_zeros = matches!(work, Work::Batch(_));
+        files.writes_zeros = false;
         match work {
-            Work::Batch(batch) => batch.ops.iter().try_for_each(|op| files.perform(op))?,
+            Work::Batch(Batch { ops }) => {
+                for op in ops.iter() {
+                    files.writes_zeros =
+                        matches!(op, DiskOp::Create { file, .. } if is_worth_zeros(ops, file));
+                    files.perform(op)?;
+                }
+            }
             Work::Job(job) => job.run(files),
         }
         files.last_read.take();

@@ -23,7 +23,7 @@ const ZEROS: usize = 256 << 10;
 pub struct Files {
     path: PathBuf,
     open: BTreeMap<String, File>,
-    /// As in raft-net, only the files of batches are filled with zeros. Those of jobs are only allocated.
+    /// As in raft-net, only the files of small batches are filled with zeros. All others are only allocated.
     pub writes_zeros: bool,
     /// As in raft-net, the file of the last read stays open while further jobs wait.
     pub last_read: RefCell<Option<(String, File)>>,
