@@ -18,7 +18,7 @@ use crate::disk::{Model, SECTOR};
 
 const GROUPS: u64 = 5;
 const STEPS_MAX: usize = 256;
-const BATCHES_FOR_RECYCLING: u8 = 48;
+const BATCHES_FOR_RECYCLING: u8 = 100;
 
 type Models = BTreeMap<Slot, Model>;
 
@@ -139,9 +139,13 @@ impl World<'_> {
     fn write_until_recycled(&mut self, [who, what, size]: [u8; 3]) {
         let is_thorough = std::mem::take(&mut self.is_thorough);
         self.tail.is_recycled = false;
+        // A log that lacks its reserve keeps no spare file. This disk is never full, so the files need not exist.
+        while self.log.poll_reserve().is_some() {
+            self.log.handle_reserved(Ok(()));
+        }
         for turn in 0..BATCHES_FOR_RECYCLING {
             self.collect();
-            self.batch([who | 2, what.wrapping_add(turn), size / 4], None);
+            self.batch([who | 3, what.wrapping_add(turn.wrapping_mul(5)), size / 4], None);
             if self.tail.is_recycled {
                 break;
             }

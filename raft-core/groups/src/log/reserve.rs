@@ -110,7 +110,7 @@ impl Log {
     }
 
     /// The name and the length of a file that the reserve lacks. Create it on any thread, and call [`Log::handle_reserved`].
-    pub(crate) fn poll_reserve(&mut self) -> Option<(String, u64)> {
+    pub fn poll_reserve(&mut self) -> Option<(String, u64)> {
         if self.reserve.is_filling || self.reserve.is_in_use {
             return None;
         }
@@ -124,7 +124,7 @@ impl Log {
     }
 
     /// After a failure, it takes the names in the directory, because the host may have called [`free_reserve`].
-    pub(crate) fn handle_reserved(&mut self, created: Result<(), Option<Vec<String>>>) {
+    pub fn handle_reserved(&mut self, created: Result<(), Option<Vec<String>>>) {
         let reserve = &mut self.reserve;
         reserve.is_filling = false;
         if let Err(names) = created {

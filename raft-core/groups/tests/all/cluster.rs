@@ -9,7 +9,9 @@ use raft_core::replica::store::StoreError;
 use raft_core::replica::{Outcome, OutcomeOf, StateMachine, Ticket};
 use raft_core::snapshot::{Sink, Source, SourceError, write_value};
 use raft_core::{Incarnation, Index, Instant, Member, NodeId};
-use raft_groups::{Action, Event, GroupError, GroupId, Groups, Host, Job, JobKind, Options, Recovery, Seat};
+use raft_groups::{
+    Action, Event, GroupError, GroupId, Groups, Host, Job, JobKind, Options, Recovery, Seat, free_reserve,
+};
 
 pub(crate) const MS: u64 = 1_000;
 
@@ -89,6 +91,11 @@ impl Disk {
         self.syncs +=
             ops.iter().filter(|op| matches!(op, DiskOp::Sync { .. } | DiskOp::SyncDirectory)).count() as u64;
         for op in ops {
+            while !self.has_space_for(op)
+                && let Some(removal) = free_reserve(&self.files)
+            {
+                perform(&mut self.files, &[removal]);
+            }
             assert!(self.has_space_for(op), "the disk is full: {op:?}");
             perform(&mut self.files, std::slice::from_ref(op));
         }
