@@ -118,7 +118,7 @@ fn a_batch_frees_more_of_the_reserve_if_the_freed_space_is_taken() {
     let Some(folder) = disk::enter_namespace() else { return };
     let (disk, cluster) = (disk::Disk::mount(&folder.join("disk")), Cluster::initialised(1));
     let mut config = site::config(&cluster, 1);
-    (config.options.segment_bytes, config.options.batch_bytes_max) = (64 << 10, 16 << 10);
+    (config.options.segment_bytes, config.options.batch_bytes_max) = (128 << 10, 16 << 10);
     (config.directory, config.disk.reserve_bytes) = (folder.join("disk/groups"), 0);
     // The reserve also holds two of the longest messages. With these limits, it is complete with ten files.
     let raft = &mut config.options.replica.raft;
