@@ -6,24 +6,27 @@
 
 use alloc::vec::Vec;
 
+use raft_core::Incarnation;
 use raft_core::message::{Envelope, Message};
 
 use crate::Map;
 use crate::action::GroupId;
 
-/// The messages of which only the newest one matters.
+/// The messages of which only the newest one matters, each with its receiver. A member and its replacement can be on the same node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Beat {
-    Heartbeat(GroupId),
-    Answer(GroupId),
+    Heartbeat(GroupId, Incarnation),
+    Answer(GroupId, Incarnation),
 }
 
 impl Beat {
     #[allow(clippy::wildcard_enum_match_arm, reason = "each other message must arrive")]
     pub(crate) fn of(envelope: &Envelope) -> Option<Beat> {
         match envelope.message {
-            Message::Heartbeat(_) | Message::Quiesce(_) => Some(Beat::Heartbeat(envelope.cluster)),
-            Message::HeartbeatAnswer(_) => Some(Beat::Answer(envelope.cluster)),
+            Message::Heartbeat(_) | Message::Quiesce(_) => {
+                Some(Beat::Heartbeat(envelope.cluster, envelope.to.incarnation))
+            }
+            Message::HeartbeatAnswer(_) => Some(Beat::Answer(envelope.cluster, envelope.to.incarnation)),
             _ => None,
         }
     }

@@ -137,15 +137,15 @@
 //! | sectors or a whole segment | those that need an entry there which no snapshot covers |
 //! | a recent batch that the table does not cover yet | also those whose last entry is recorded only there |
 //! | both lists of the groups in such a batch | all that have not written since |
-//! | the current segment as a whole, or two adjacent blocks of 4 KiB within 64 KiB after its last batch | all |
+//! | the current segment as a whole, or both sides of a 4 KiB boundary within 64 KiB after its last batch, even if that damage is older than the segment | all |
 //! | a snapshot | its replica |
 //! | one copy of the table | none |
 //! | the same sector in both copies of the table | the node does not start |
 //! | the host sees that the files are copies | none, but each replica distrusts its log until it has caught up with a leader |
 //! | the volume was rolled back | all that have other voters, once one replica notices |
 //!
-//! Zeros in the last batch of the table or of the log, or the earlier content of a reused file, can look like a crash. That loss is undetected until another
-//! member, or a store that is ahead of the log, reveals it.
+//! Zeros in the last batch of the table or of the log, or the earlier content of a reused file, can look like a crash.
+//! That loss is undetected until another member, or a store that is ahead of the log, reveals it.
 //!
 //! A damaged sole voter [stops](raft_core::replica::StopReason::SoleVoterDamaged) and keeps its files. If only its last entries may be lost, it
 //! runs but abstains until a [forced bootstrap](Groups::force_bootstrap). You may instead replace the damaged file with

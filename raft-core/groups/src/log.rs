@@ -189,10 +189,12 @@ impl Log {
         identity.epoch = next_epoch(identity.epoch, random, hard_state.abstaining);
     }
 
-    /// Moves an empty replica to the later epoch in which its group runs. Returns whether it has: then the replica must start again.
+    /// Moves an empty replica that joins to the later epoch in which its group runs. Returns whether it has: then the replica must start
+    /// again. A founder never moves, because it would take the voters of its own epoch along.
     pub(crate) fn adopt_epoch(&mut self, slot: Slot, epoch: Epoch) -> bool {
         let row = &self.streams[&slot].row;
-        let adopts = row.identity.epoch < epoch && row.head.last.index == Index(0);
+        let is_founder = row.founded_at.is_some() || row.founding.is_some();
+        let adopts = row.identity.epoch < epoch && row.head.last.index == Index(0) && !is_founder;
         if adopts {
             self.change(slot, Unsaved::Row).0.row.identity.epoch = epoch;
         }

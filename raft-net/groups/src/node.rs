@@ -132,7 +132,7 @@ impl<S: Machine> GroupNode<S> {
 
     /// Creates this node's replica of a group that has several voters from the start, and returns when that replica is
     /// durable. Make the call at the node of each founder, with the same list. Each call returns the same group, and the
-    /// first founder becomes its leader.
+    /// first founder becomes its leader if all make the call within an election timeout.
     ///
     /// Unlike a group from [`found`](GroupNode::found), this group never holds a command that only one node has. It
     /// works once a majority of the founders has made the call. Replace a founder that cannot make it like any lost

@@ -441,12 +441,11 @@ fn create(path: &Path, bytes: u64, writes_zeros: bool) -> io::Result<File> {
     }
     // This gives one contiguous piece if the file system can, and reports a full disk before anything is written.
     match fs4::FileExt::allocate(&file, bytes) {
+        Ok(()) if !writes_zeros => return Ok(file),
         Ok(()) => {}
+        // Only zeros take the space then.
         Err(error) if is_unsupported(&error) => file.set_len(bytes)?,
         Err(error) => return Err(error),
-    }
-    if !writes_zeros {
-        return Ok(file);
     }
     let zeros = vec![0; ZEROS.min(usize::try_from(bytes).unwrap_or(ZEROS))];
     let mut at = 0;

@@ -93,7 +93,8 @@ impl<S: StateMachine> Groups<S> {
 
     /// Creates this node's replica of a group that has several voters from the start. Get a
     /// [`new_founder`](Groups::new_founder) from each of their nodes, and then make this call at each, with the same
-    /// list. Each call returns the same id. The first founder in the list becomes the leader.
+    /// list. Each call returns the same id. The first founder in the list becomes the leader, if all make the call
+    /// within an election timeout.
     ///
     /// Unlike a group from [`found`](Groups::found), this group never holds a command that only one node has. It works
     /// once a majority of the founders has made the call. Replace a founder that cannot make it like any lost member,

@@ -117,10 +117,7 @@ impl<S: StateMachine> Group<S> {
                 node.peers.send_note(from.id, self.seat.group, self.seat.member.incarnation, Note::Stranger)
             }
             // All members that it knows may have left since. The answer to this call tells it that it was removed.
-            Note::Stranger
-                if replica.raft().leader().is_none()
-                    && replica.raft().configuration().names(self.seat.member) =>
-            {
+            Note::Stranger if replica.raft().leader().is_none() && !replica.raft().is_outside() => {
                 replica.ask_membership(now, from)
             }
             Note::Stranger => {}

@@ -56,9 +56,10 @@ impl Log {
         if bytes <= 2 * self.live_bytes() + spare_segments * bytes_of(self.segment_sectors) {
             return None;
         }
-        // Unless two such copies fit one segment, copying might never end.
+        // Unless two such copies fit one segment, copying might never end. Earlier versions wrote shorter segments than any new one.
         let gains = |segment: &&Segment| {
-            segment.live / CONTENT as u64 + BATCH_OVERHEAD_SECTORS <= u64::from(segment.sectors / 2)
+            let room = bytes_of(segment.sectors).max(SEGMENT_BYTES_MIN) / bytes_of(2);
+            segment.live / CONTENT as u64 + BATCH_OVERHEAD_SECTORS <= room
         };
         let emptiest = closed
             .filter(gains)

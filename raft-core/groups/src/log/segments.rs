@@ -5,7 +5,8 @@
 //! and `frames.rs` tells the sectors of the laps apart.
 //!
 //! Only a file that this process has written without a fault is recycled. A crash may have left a spoilt sector in any other, which a
-//! later start would take for a lost batch. Spare files are in no table, so a start removes them.
+//! later start would take for a lost batch. Damage that nobody has noticed in a dead segment becomes damage to the free space of the
+//! open one, which scrubbing checks. Spare files are in no table, so a start removes them.
 
 use alloc::vec::Vec;
 
@@ -29,8 +30,8 @@ const LARGE_BATCH_BYTES: usize = 64 << 10;
 /// Returns whether a file that the operations of a batch create should be filled with zeros, and not only allocated.
 ///
 /// On most file systems, each sync of a newly written block also commits metadata, unless that block was written
-/// before. So zeros make small batches faster, but they double the bytes that a busy log writes. The answer affects
-/// only speed.
+/// before. So zeros make small batches faster, but they double the bytes that a busy log writes. If the file system
+/// cannot allocate space, write the zeros anyway, because a later write must not find the disk full.
 #[must_use]
 pub fn is_worth_zeros(ops: &[DiskOp], created: &str) -> bool {
     !ops.iter().any(|op| matches!(op, DiskOp::Write { file, bytes, .. } if file == created && bytes.len() >= LARGE_BATCH_BYTES))

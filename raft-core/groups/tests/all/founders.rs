@@ -129,3 +129,22 @@ fn a_founder_with_another_initial_state_stops() {
     assert_matches!(stopped, Event::Stopped(why) if matches!(*why, StopReason::Differs { .. }));
     assert_eq!(cluster.commit(0, &[id], "abc")[0].0, 3);
 }
+
+/// If they moved to the new epoch as empty newcomers do, they would be a majority of their old voters there.
+#[test]
+fn founders_without_an_entry_stop_after_a_forced_bootstrap_of_their_group() {
+    let (mut cluster, founders) = with_founders(3, Options::default());
+    let [id, ..] = [0, 1, 2].map(|at| found(&mut cluster, at, &founders).unwrap());
+    while cluster.leaders()[0] == 0 {
+        cluster.step();
+    }
+    (1..3).for_each(|at| cluster.machines[at].groups = None);
+    cluster.pass(2_000 * MS);
+    cluster.until_bootstrapped(0, id);
+    cluster.commit(0, &[id], "abc");
+    for at in 1..3 {
+        cluster.start(at);
+        let stopped = cluster.event(at, |event| matches!(event, Event::Stopped(_)));
+        assert_matches!(stopped, Event::Stopped(why) if matches!(*why, StopReason::EpochOver { .. }));
+    }
+}

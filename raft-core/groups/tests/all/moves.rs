@@ -197,13 +197,26 @@ fn a_snapshot_transfer_goes_on_after_a_restart_of_its_receiver() {
     assert_eq!(cluster.commit(3, &[id], "")[0].0, BULKY);
 }
 
+/// Node 2 is cut off, or has its own removal in its log and is cut off before that commits. Then all members that it knows leave.
 #[test]
 fn a_replica_that_has_missed_the_replacement_of_all_members_learns_that_it_has_left() {
-    for is_restarted in [false, true] {
+    for (has_own_removal, is_restarted) in [(false, false), (false, true), (true, false)] {
         let mut cluster = Cluster::new(5, small());
         let id = cluster.found(1)[0];
+        let mut moves = [(3, 0), (4, 1), (0, 2)];
+        if has_own_removal {
+            cluster.enter(3, id, Some(2));
+            while cluster.call(2, |groups, _| {
+                let raft = groups.replica(id).unwrap().raft();
+                raft.configuration().names(raft.identity().member)
+            }) {
+                cluster.step();
+            }
+            moves = [(4, 0), (0, 1), (1, 3)];
+        }
         cluster.machines[2].is_cut_off = true;
-        for (new, old) in [(3, 0), (4, 1), (0, 2)] {
+        cluster.pass(1_000 * MS);
+        for (new, old) in moves {
             cluster.enter(new, id, Some(old));
             assert_eq!(outcome(&mut cluster, new), Event::Entered);
             if old != 2 {
@@ -211,6 +224,7 @@ fn a_replica_that_has_missed_the_replacement_of_all_members_learns_that_it_has_l
                 cluster.event(old as usize, |event| *event == Event::Removed);
             }
         }
+        assert!(cluster.call(2, |groups, now| groups.remove(now, id)).is_err());
         cluster.machines[2].is_cut_off = false;
         if is_restarted {
             cluster.start(2);
@@ -219,6 +233,6 @@ fn a_replica_that_has_missed_the_replacement_of_all_members_learns_that_it_has_l
             cluster.pass(50 * MS);
             cluster.call(2, |groups, now| groups.remove(now, id)).is_ok()
         });
-        assert!(is_removed, "restarted: {is_restarted}");
+        assert!(is_removed, "{has_own_removal}, {is_restarted}");
     }
 }
