@@ -1,5 +1,6 @@
 //! One peer can't use up what all peers share.
 
+use raft_core::replica::Outcome;
 use raft_groups::{GroupId, Options};
 
 use crate::cluster::{Cluster, MS};
@@ -49,27 +50,24 @@ fn snapshots_for_a_slow_node_do_not_hold_up_one_for_another_node() {
     cluster.until(&|cluster| ids[1..].iter().all(|id| has_state(cluster, 3, *id)));
 }
 
-/// The groups never fall quiet, and their heartbeats and answers need about twice what the lines carry.
+/// Each read begins a round of heartbeats, and together they need several times what the leader's line carries.
 #[test]
 fn heartbeats_do_not_pile_up_in_a_slow_link() {
-    let mut cluster = Cluster::new(3, Options::default());
-    let ids = cluster.found(90);
-    cluster.options.replica.raft.quiescence = false;
-    (0..3).for_each(|at| cluster.start(at));
-    cluster.commit(0, &ids, "x");
-    cluster.pass(1_000 * MS);
-    let term_of =
-        |cluster: &Cluster, id| cluster.running().next().unwrap().replica(id).unwrap().raft().term();
-    let terms = Vec::from_iter(ids.iter().map(|id| term_of(&cluster, *id)));
-    cluster.machines.iter_mut().for_each(|machine| machine.slowness = 24);
-    let mut longest = 0;
-    for _ in 0..100 {
-        cluster.pass(100 * MS);
-        let queues = cluster.running().flat_map(|groups| groups.links()).map(|(_, link)| link.queue_bytes);
-        longest = queues.fold(longest, u64::max);
+    let mut options = Options::default();
+    options.balances_leaders = false;
+    let mut cluster = Cluster::new(3, options);
+    let ids: Vec<GroupId> = cluster.found(12).into_iter().step_by(3).collect();
+    cluster.machines[0].slowness = 20;
+    let mut tickets = Vec::new();
+    for _ in 0..1_000 {
+        for id in &ids {
+            tickets.push((*id, cluster.call(0, |groups, now| groups.query(now, *id, ())).unwrap()));
+        }
+        cluster.pass(5 * MS);
     }
-    let kept = ids.iter().zip(terms).filter(|(id, term)| term_of(&cluster, **id) == *term).count();
-    println!("the longest queue has {longest} bytes, and {kept} groups keep their leader");
-    assert!(longest < 32 << 10, "{longest}");
-    assert_eq!(kept, ids.len());
+    cluster.pass(500 * MS);
+    let is_answered =
+        |ticket: &&_| matches!(cluster.machines[0].replies.get(*ticket), Some(Outcome::Answer(..)));
+    assert_eq!(tickets.iter().filter(is_answered).count(), tickets.len());
+    assert_eq!(cluster.leaders(), [4, 4, 4]);
 }

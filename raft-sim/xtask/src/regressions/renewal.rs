@@ -8,7 +8,7 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use raft_sim_cli::shared::{Output, out, read};
+use raft_sim_cli::shared::{Output, out, preset_name, read};
 use raft_sim_world::Plan;
 use raft_sim_world::dice::Dice;
 use serde_json::{Value, json};
@@ -43,7 +43,9 @@ pub(super) fn renew(
             return Ok(None);
         }
         let limit = format!("--for={}s", time.as_secs().div_ceil(4));
-        printed(planted.program(simulator.program()).args(["shrink", run, &limit, "--out"]).arg(&shrunk))?;
+        let mut shrink = planted.program(simulator.program());
+        shrink.args(["--preset", &preset_name(simulator.preset())]);
+        printed(shrink.args(["shrink", run, &limit, "--out"]).arg(&shrunk))?;
         let Some(rule) = catch(&shrunk.to_string_lossy())? else { return Ok(None) };
         Output::at(&path)?.write(&read(&shrunk)?)?;
         out!("renewed {} after {} s", record.plan, began.elapsed().as_secs());
