@@ -49,9 +49,10 @@ pub struct Options {
     pub replica: ReplicaConfig,
     /// The maximum number of replicas on this node.
     pub groups_max: usize,
-    /// The size of one segment file of the shared log, which must be a multiple of 512. A size below 32 KiB counts as 32 KiB.
+    /// The size of one segment file of the shared log, which must be a multiple of 512. At least 32 KiB are used. Each
+    /// sync takes 4 KiB or more, and a busy log keeps up to 16 dead files.
     ///
-    /// While the log is being written and the disk is not low, up to 16 files that it no longer needs are kept for reuse.
+    /// The next segments reuse those files. They are removed when the log is idle or the disk is low.
     ///
     /// Keep it above `unsynced_bytes_max`. On a full disk the log has a reserve of only two segments, and a burst of
     /// writes that exceeds the reserve stops the node. Another program, or a store, that immediately takes all freed
