@@ -52,7 +52,7 @@ struct Manifest {
 struct Segment {
     number: u64,
     _sectors: usize,
-    /// The table has the heads of so many sectors.
+    /// The number of sectors at the start of the segment whose heads have been copied to the table.
     used: usize,
     #[serde(skip)]
     lap: u64,

@@ -82,7 +82,8 @@ impl Operator {
         }
     }
 
-    /// Founds a group that is to have so many replicas. Every other group begins with all of them whose nodes are up.
+    /// Creates a group with a target of `size` replicas. A group with an odd number begins with a voter on each of its nodes that is
+    /// running. Any other group begins with one voter.
     pub(crate) fn found(&mut self, cluster: &mut Cluster<'_>, node: usize, size: usize) {
         let (nodes, group) = (cluster.nodes(), self.wanted.len());
         let wanted = Vec::from_iter((node..node + size.min(nodes)).map(|node| node % nodes));

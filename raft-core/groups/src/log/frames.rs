@@ -20,7 +20,7 @@ pub(super) const SECTOR: usize = raft_core::journal::SECTOR_BYTES as usize;
 const HEADER: usize = 18;
 /// The contents of a file's sectors form one stream. Places are offsets in it.
 pub(super) const CONTENT: usize = SECTOR - HEADER;
-/// Disks lose 4 KiB at a time, so the two copies of a record lie in different blocks of so many sectors.
+/// The number of sectors in a block of 4 KiB. Disks lose whole blocks, so the two copies of a record lie in different blocks.
 pub(super) const BLOCK_SECTORS: u32 = 8;
 
 /// A lap is multiplied by this odd number, so that no small change of a checksum turns one lap into another.

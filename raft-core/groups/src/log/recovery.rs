@@ -68,7 +68,7 @@ struct Tail {
     listed: u32,
     /// The last batch without one.
     unlisted: u32,
-    /// Each batch crosses a multiple of so many sectors.
+    /// Each batch spans a boundary whose sector number is a multiple of this value: 8 since format version 4, and 1 before.
     boundary: u32,
 }
 
