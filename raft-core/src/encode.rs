@@ -31,12 +31,40 @@ pub(crate) fn decode_all<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, p
 
 /// Adds a number as postcard writes it, for the few values that each command passes through.
 #[inline(always)]
-pub(crate) fn number(mut value: u64, out: &mut Vec<u8>) {
-    while value >= 0x80 {
-        out.push(value as u8 | 0x80);
-        value >>= 7;
+pub(crate) fn number(value: u64, out: &mut Vec<u8>) {
+    match value {
+        ..0x80 => out.push(value as u8),
+        ..0x4000 => out.extend_from_slice(&[value as u8 | 0x80, (value >> 7) as u8]),
+        _ => long_number(value, out),
     }
-    out.push(value as u8);
+}
+
+/// Spreads the groups of seven bits over bytes, all at once. Each byte but the last has its highest bit set.
+fn long_number(value: u64, out: &mut Vec<u8>) {
+    let halves = (value & 0x0FFF_FFFF) | (value & 0x00FF_FFFF_F000_0000) << 4;
+    let quarters = (halves & 0x0000_3FFF_0000_3FFF) | (halves & 0x0FFF_C000_0FFF_C000) << 2;
+    let low = (quarters & 0x007F_007F_007F_007F) | (quarters & 0x3F80_3F80_3F80_3F80) << 1;
+    if value >> 56 > 0 {
+        out.extend_from_slice(&(low | 0x8080_8080_8080_8080).to_le_bytes());
+        return if value >> 63 > 0 {
+            out.extend_from_slice(&[(value >> 56) as u8, 1])
+        } else {
+            out.push((value >> 56) as u8)
+        };
+    }
+    let (start, length) = (out.len(), value.ilog2() / 7 + 1);
+    out.extend_from_slice(&(low | 0x0080_8080_8080_8080 >> (8 * (8 - length))).to_le_bytes());
+    out.truncate(start + length as usize);
+}
+
+/// Reads a number as postcard does. Returns it with the bytes after it.
+#[inline(always)]
+pub(crate) fn take_number(bytes: &[u8]) -> Option<(u64, &[u8])> {
+    match *bytes {
+        [byte @ ..0x80, ref rest @ ..] => Some((byte.into(), rest)),
+        [low, high @ ..0x80, ref rest @ ..] => Some((u64::from(low & 0x7F) | u64::from(high) << 7, rest)),
+        _ => postcard::take_from_bytes(bytes).ok(),
+    }
 }
 
 /// Adds bytes to a vector. Most of them are numbers of one to three bytes, for which a call of `memcpy` would take most of the time.
@@ -69,5 +97,26 @@ impl Flavor for End<'_> {
 
     fn finalize(self) -> postcard::Result<()> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_number_of_each_length_is_written_as_postcard_does() {
+        for value in [1, u64::MAX, 0x9E37_79B9_7F4A_7C15]
+            .into_iter()
+            .flat_map(|bits| (0..64).flat_map(move |shift| [bits >> shift, bits << shift]))
+        {
+            let mut out = Vec::from([7]);
+            number(value, &mut out);
+            assert_eq!(Ok(out), postcard::to_allocvec(&(7_u8, value)), "{value}");
+            assert_eq!(
+                take_number(&postcard::to_allocvec(&(value, 7_u8)).expect("it is written")),
+                Some((value, &[7][..]))
+            );
+        }
     }
 }

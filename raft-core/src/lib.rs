@@ -98,12 +98,15 @@ pub mod journal;
 mod load;
 mod membership;
 pub mod message;
+#[cfg(feature = "groups")]
+mod prefetch;
 mod raft;
 pub mod replica;
 mod shape;
 #[cfg(feature = "groups")]
 #[doc(hidden)]
 pub mod shared;
+mod short_queue;
 pub mod snapshot;
 mod stop;
 mod types;

@@ -15,6 +15,8 @@ pub mod command;
 mod config;
 mod detached;
 mod digests;
+#[cfg(feature = "groups")]
+pub(crate) mod drain;
 #[doc(hidden)]
 pub mod erased;
 mod expiry;
@@ -222,38 +224,44 @@ use crate::write::Restored;
 /// Architecture Invariant: the applied commands and the session table depend on the log and the two session limits alone.
 /// They never depend on time, on the network or on the leader.
 #[derive(Clone, Debug)]
+#[repr(C)] // A visit of a group prefetches only the first fields.
 pub struct Replica<S: StateMachine> {
     config: Arc<ReplicaConfig>,
-    /// None while the host has it.
-    applier: Option<Applier<S>>,
-    /// None unless the replica is detached.
-    backlog: Option<Backlog>,
-    checks: CommandChecks,
-    glance: Glance,
-    stamps: Stamps,
-    expiry: Expiry,
-    raft: Raft,
-    journal: Journal,
-    tickets: Tickets<S::Query>,
-    admission: Admission,
-    dedup: ForwardDedup,
+    stopped: Option<Box<StopReason>>,
     unsettled: Option<Box<Unsettled>>,
-    digests: Digests,
-    /// Actions that are ready to be polled. One event adds a limited number of them; a host that polls keeps the queue empty.
-    out: VecDeque<ReplicaAction<S::Response, S::Answer, S::Image>>,
     /// The state and the session table contain all entries through this index.
     applied: Index,
-    misfit: Option<Misfit>,
     /// The host's last reading of its clock.
     reading: Instant,
     /// The time of this boot, as the core counts it. It never goes back.
     now: Instant,
+    /// The term in which the open forwards were made.
+    term: Term,
     /// The first term that this boot led. What this member took as the leader of an earlier one, it does not know.
     first_led: Option<Term>,
     /// The last term in which this leader logged the shapes of its commands, or found them in the log.
     shapes_logged_in: Option<Term>,
-    /// The term in which the open forwards were made.
-    term: Term,
+    /// The host said that the state is damaged. A snapshot of the leader replaces it. Until then, it answers no query.
+    is_damaged: bool,
+    /// Actions that are ready to be polled. One event adds a limited number of them; a host that polls keeps the queue empty.
+    out: VecDeque<ReplicaAction<S::Response, S::Answer, S::Image>>,
+    glance: Glance,
+    stamps: Stamps,
+    expiry: Expiry,
+    /// None unless the replica is detached.
+    backlog: Option<Backlog>,
+    digests: Digests,
+    raft: Raft,
+    admission: Admission,
+    tickets: Tickets<S::Query>,
+    journal: Journal,
+
+    // The replication of commands uses none of the following.
+    /// None while the host has it.
+    applier: Option<Box<Applier<S>>>,
+    checks: CommandChecks,
+    dedup: ForwardDedup,
+    misfit: Option<Box<Misfit>>,
     /// A snapshot replaced the entries through this index, so their proposers are not known here.
     unseen_through: Index,
     /// The snapshot that the host reads into a new state. No entry is applied meanwhile.
@@ -266,9 +274,6 @@ pub struct Replica<S: StateMachine> {
     put_off: Option<Form>,
     /// The last snapshot was too long.
     refused: Option<snapshots::TooLong>,
-    /// The host said that the state is damaged. A snapshot of the leader replaces it. Until then, it answers no query.
-    is_damaged: bool,
-    stopped: Option<StopReason>,
 }
 
 impl<S: StateMachine> Replica<S> {
@@ -298,7 +303,7 @@ impl<S: StateMachine> Replica<S> {
             let rule = "must be started by Replica::detached";
             return Err(RestoreError::Config(ConfigError { setting: "a state on disk", rule }));
         }
-        let mut replica = Replica { glance: applier.glance(), applier: Some(applier), ..replica };
+        let mut replica = Replica { glance: applier.glance(), applier: Some(Box::new(applier)), ..replica };
         replica.note_lag();
         Ok(replica)
     }
@@ -356,7 +361,15 @@ impl<S: StateMachine> Replica<S> {
     ///
     /// # Errors
     /// A peer broke a rule of Raft, or the message is impossible. The message is dropped.
-    pub fn handle_message(&mut self, now: Instant, envelope: Envelope) -> Result<(), Violation> {
+    pub fn handle_message(&mut self, now: Instant, mut envelope: Envelope) -> Result<(), Violation> {
+        self.step(now, &mut envelope)
+    }
+
+    /// Handles a message, and may move the entries of an append out of it.
+    #[doc(hidden)]
+    #[allow(clippy::wildcard_enum_match_arm, reason = "all others are for the core")]
+    #[inline]
+    pub fn step(&mut self, now: Instant, envelope: &mut Envelope) -> Result<(), Violation> {
         if self.stopped.is_some() {
             return Ok(());
         }
@@ -365,40 +378,43 @@ impl<S: StateMachine> Replica<S> {
             envelope.message,
             Message::TimeoutNow(_) | Message::RequestVote(RequestVote { transfer: true, .. })
         );
-        let result = if let Message::Forward(forward) = &envelope.message {
-            self.raft.admit(&envelope).map(|admitted| {
-                if admitted && !self.raft.is_silent() {
-                    self.handle_forward(&envelope, forward);
-                }
-            })
-        } else if let Message::ForwardAnswer(answer) = &envelope.message {
-            self.raft.admit(&envelope).map(|admitted| {
-                if admitted {
-                    self.handle_forward_answer(envelope.from, answer);
-                }
-            })
-        } else if let Message::StateDigest(digest) = envelope.message {
-            let admitted = self.raft.admit(&envelope);
-            admitted
-                .and_then(|admitted| if admitted { self.handle_digest(&envelope, digest) } else { Ok(()) })
-        } else if matches!(envelope.message, Message::ReadIndex(_)) && self.raft.is_leader() {
-            self.raft.admit(&envelope).and_then(|admitted| {
-                let is_ignored = !admitted || self.is_read_early(&envelope);
-                if is_ignored { Ok(()) } else { self.raft.handle_message(now, envelope) }
-            })
-        } else if let Message::DigestRequest(request) = envelope.message {
-            self.raft.admit(&envelope).map(|admitted| {
-                if admitted && !self.raft.is_silent() {
-                    self.handle_digest_request(envelope.from, request);
-                }
-            })
-        } else {
-            self.raft.handle_message(now, envelope)
+        let result = match envelope.message {
+            Message::Forward(_)
+            | Message::ForwardAnswer(_)
+            | Message::StateDigest(_)
+            | Message::DigestRequest(_) => self.handle_own_message(envelope),
+            Message::ReadIndex(_) if self.raft.is_leader() => {
+                self.raft.admit(envelope).and_then(|admitted| {
+                    let is_ignored = !admitted || self.is_read_early(envelope);
+                    if is_ignored { Ok(()) } else { self.raft.step(now, envelope) }
+                })
+            }
+            _ => self.raft.step(now, envelope),
         };
         self.review_unready();
         self.notice_term_after(is_handover);
         self.notice_stop();
         result
+    }
+
+    /// Handles a message that the core does not know.
+    #[allow(clippy::wildcard_enum_match_arm, reason = "a node that has just started takes no request")]
+    #[inline(never)]
+    fn handle_own_message(&mut self, envelope: &Envelope) -> Result<(), Violation> {
+        if !self.raft.admit(envelope)? {
+            return Ok(());
+        }
+        let takes_requests = !self.raft.is_silent();
+        match &envelope.message {
+            Message::Forward(forward) if takes_requests => self.handle_forward(envelope, forward),
+            Message::ForwardAnswer(answer) => self.handle_forward_answer(envelope.from, answer),
+            Message::StateDigest(digest) => return self.handle_digest(envelope, *digest),
+            Message::DigestRequest(request) if takes_requests => {
+                self.handle_digest_request(envelope.from, *request)
+            }
+            _ => {}
+        }
+        Ok(())
     }
 
     /// Reports a result of [`Links::poll_room`](crate::wire::Links::poll_room).
@@ -612,14 +628,14 @@ impl<S: StateMachine> Replica<S> {
     /// recorded it, so that it survives a restart.
     #[must_use]
     pub fn stopped(&self) -> Option<&StopReason> {
-        self.stopped.as_ref().filter(|_| !self.journal.is_recording_stop())
+        self.stopped.as_deref().filter(|_| !self.journal.is_recording_stop())
     }
 
     /// Like [`stopped`](Self::stopped), but also returns a reason that is still being recorded. The replica serves no
     /// request from this moment on.
     #[must_use]
     pub fn stopping(&self) -> Option<&StopReason> {
-        self.stopped.as_ref()
+        self.stopped.as_deref()
     }
 
     /// Requests that have not ended, in order. A request whose reply is ready to be polled has ended.
@@ -642,6 +658,7 @@ impl<S: StateMachine> Replica<S> {
         self.applier.as_mut().expect("the state of a detached replica is in its applier")
     }
 
+    #[inline]
     fn advance(&mut self, reading: Instant) {
         // The core gets the same readings, and counts time from them in the same way.
         self.now = self.now.plus(reading.since(self.reading));
@@ -685,15 +702,24 @@ impl<S: StateMachine> Replica<S> {
 
     /// Ends an open request.
     fn end(&mut self, ticket: Ticket, outcome: OutcomeOf<S>) {
+        if self.close(ticket, &outcome) {
+            self.out.push_back(ReplicaAction::Reply(ticket, outcome));
+        }
+    }
+
+    /// The same without the reply. Returns whether a client waits for one.
+    fn close(&mut self, ticket: Ticket, outcome: &OutcomeOf<S>) -> bool {
         let waiting = self.tickets.close(ticket).expect("each ticket ends once");
-        assert!(waiting.may_end_in(&outcome, self.applied), "a client is told only what is certain");
+        assert!(waiting.may_end_in(outcome, self.applied), "a client is told only what is certain");
         if self.tickets.barrier == Some(ticket) {
-            return self.end_barrier(matches!(outcome, Outcome::Closed));
+            self.end_barrier(matches!(outcome, Outcome::Closed));
+            return false;
         }
         if matches!(outcome, Outcome::Unknown) {
             self.note_unsettled(waiting.term());
         }
-        self.reply(ticket, outcome);
+        self.note_ended(ticket, outcome);
+        true
     }
 
     /// Ends the request that has proposed this entry here, if it is open.
@@ -704,9 +730,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     fn reply(&mut self, ticket: Ticket, outcome: OutcomeOf<S>) {
-        if self.admission.has_open_own() {
-            self.note_ended(ticket, matches!(outcome, Outcome::Done(_)));
-        }
+        self.note_ended(ticket, &outcome);
         self.out.push_back(ReplicaAction::Reply(ticket, outcome));
     }
 }

@@ -1,5 +1,6 @@
 //! The replicas of one node: its events, its polls and its getters.
 
+mod arrivals;
 mod calls;
 mod campaigns;
 mod entering;
@@ -21,6 +22,7 @@ mod space;
 mod survey;
 mod turn;
 mod upkeep;
+mod visit;
 mod writes;
 
 use alloc::boxed::Box;
@@ -31,6 +33,7 @@ use raft_core::replica::{Replica, StateMachine};
 use raft_core::wire::LinkFigures;
 use raft_core::{Instant, NodeId};
 
+use self::arrivals::Arrivals;
 pub(crate) use self::founding::FOUNDERS_MAX;
 pub use self::founding::Founder;
 use self::group::Group;
@@ -38,9 +41,11 @@ use self::node::Node;
 pub use self::recovery::Recovery;
 pub(crate) use self::serving::Door;
 use self::upkeep::Upkeep;
+use self::visit::prefetch_next;
 use crate::Map;
 use crate::action::{Action, Figures, GroupId, Seat, Tapped};
 use crate::error::GroupError;
+use crate::handle::Handle;
 use crate::job::Guard;
 
 /// All replicas on one node. [`Recovery::finish`] creates it, as the [crate's example](crate#example) shows.
@@ -68,6 +73,7 @@ use crate::job::Guard;
 pub struct Groups<S: StateMachine> {
     groups: Map<GroupId, Box<Group<S>>>,
     node: Node<S>,
+    arrivals: Arrivals,
     upkeep: Upkeep,
 }
 
@@ -143,10 +149,13 @@ impl<S: StateMachine> Groups<S> {
                 self.distrust_disk();
                 continue;
             }
-            match self.node.poll_ready() {
-                Some(id) => match self.groups.get_mut(&id) {
+            if !self.node.has_follow_up() && self.visit_next(guard) {
+                continue;
+            }
+            match self.poll_ready() {
+                Some(handle) => match handle.get_mut(&mut self.groups) {
                     Some(group) => group.take_turn(&mut self.node, guard),
-                    None => self.node.end_turns(id),
+                    None => self.node.end_turns(handle.key),
                 },
                 None => {
                     let job = self.poll_check().or_else(|| self.poll_collection());
@@ -155,6 +164,25 @@ impl<S: StateMachine> Groups<S> {
                 }
             }
         }
+    }
+
+    /// Groups with an event go before those that have waited for a permit.
+    #[inline]
+    fn poll_ready(&mut self) -> Option<Handle<GroupId>> {
+        let node = &mut self.node;
+        if let Some(handle) = node.follow_up.take() {
+            return Some(handle);
+        }
+        let now = node.now;
+        let next = node.ready.pop_front().or_else(|| {
+            let id = node.turns().find_map(|turns| turns.poll(now))?;
+            // Only a full turn uses a permit, or returns it.
+            self.groups.get_mut(&id).into_iter().for_each(|group| group.is_steady = false);
+            Some(Handle::of(&self.groups, id))
+        });
+        prefetch_next(&self.groups, |position| node.ready.get(position).copied());
+        node.begin_streak(next.map(|handle| handle.key));
+        next
     }
 
     /// Returns the next datagram to send, and its receiver. The network may lose, duplicate or delay it.

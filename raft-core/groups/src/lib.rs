@@ -161,6 +161,7 @@ mod action;
 mod backlog;
 mod error;
 mod groups;
+mod handle;
 mod heartbeats;
 mod job;
 #[doc(hidden)]

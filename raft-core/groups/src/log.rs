@@ -32,7 +32,7 @@ use alloc::vec::Vec;
 use core::ops::{Range, RangeInclusive};
 
 use raft_core::journal::{Batch, Directory, DiskOp, ReadFailed, SECTOR_BYTES, read_around_bad_sectors};
-use raft_core::shared::{FirstSnapshot, SharedStart, next_epoch};
+use raft_core::shared::{FirstSnapshot, SharedStart, append_numbers, next_epoch};
 use raft_core::{Boot, Configuration, Epoch, HardState, Identity, Index, Knowledge, LogId, Span};
 
 use self::collection::Collection;
@@ -50,8 +50,9 @@ pub use self::segments::is_worth_zeros;
 use self::staging::Staged;
 use self::stream::{Place, Stream, Unsaved};
 use self::table::Table;
+use crate::Map;
 use crate::error::OpenError;
-use crate::{Map, record};
+use crate::handle::Handle;
 
 /// The writer of a directory, with an index of all live runs. A method that takes a slot panics if that has no row.
 #[derive(Debug)]
@@ -60,7 +61,7 @@ pub struct Log {
     batch_bytes_max: usize,
     manifest: Manifest,
     table: Table,
-    streams: Map<Slot, Box<Stream>>,
+    streams: Map<Slot, Stream>,
     /// The slots of which the table lacks something.
     unsaved: Vec<Slot>,
     is_table_due: bool,
@@ -129,15 +130,19 @@ impl Log {
             base,
             head: Head { last: base, knowledge },
         };
-        self.streams.insert(slot, Box::new(Stream::new(row)));
+        self.streams.insert(slot, Stream::new(row));
         self.change(slot, Unsaved::Row);
         slot
+    }
+
+    pub(crate) fn handle(&self, slot: Slot) -> Handle<Slot> {
+        Handle::of(&self.streams, slot)
     }
 
     /// What a replica starts from. None if its log is damaged, and no other voter can repair it.
     #[must_use]
     pub fn start(&self, slot: Slot) -> Option<SharedStart> {
-        Some(&self.streams[&slot]).filter(|stream| !stream.is_lost).map(|stream| stream.start())
+        Some(&self.streams[&slot]).filter(|stream| !stream.is_lost).map(Stream::start)
     }
 
     /// Takes the next boot for a replica that has stopped.
@@ -223,15 +228,20 @@ impl Log {
             stream.is_lost
                 || (stream.row.hard_state.abstaining && !stream.row.head.knowledge.has_other_voters)
         };
-        if !self.kept.is_empty() && !self.streams.values().any(|stream| is_unrepaired(stream)) {
+        if !self.kept.is_empty() && !self.streams.values().any(is_unrepaired) {
             self.kept.clear();
         }
     }
 
     fn change(&mut self, slot: Slot, what: Unsaved) -> (&mut Stream, &mut Manifest) {
-        let stream = self.streams.get_mut(&slot).expect("the slot has a row");
+        self.change_at(self.handle(slot), what)
+    }
+
+    #[inline]
+    fn change_at(&mut self, handle: Handle<Slot>, what: Unsaved) -> (&mut Stream, &mut Manifest) {
+        let stream = handle.get_mut(&mut self.streams).expect("the slot has a row");
         if stream.unsaved == Unsaved::Nothing {
-            self.unsaved.push(slot);
+            self.unsaved.push(handle.key);
         }
         stream.unsaved = stream.unsaved.max(what);
         self.is_table_due |= what == Unsaved::Row;
@@ -293,7 +303,10 @@ impl Log {
 
     /// Lists the slots twice, the second time at the start of a block, and begins a segment if the draft needs one.
     fn end_draft(&mut self, slots: &[Slot], ops: &mut Vec<DiskOp>) {
-        let list = self.draft.push(kind::SLOTS, |out| record::encode(slots, out));
+        let list = self.draft.push(kind::SLOTS, |out| {
+            append_numbers([slots.len() as u64], out);
+            slots.iter().for_each(|slot| append_numbers([slot.0], out));
+        });
         let (sectors, list_sectors) = (self.draft.sectors(), list.len().div_ceil(CONTENT) as u32);
         let next_block = |start: u32| (start + sectors).next_multiple_of(BLOCK_SECTORS);
         let open = self.open_segment().filter(|open| next_block(open.used) + list_sectors <= open.sectors);
@@ -302,7 +315,7 @@ impl Log {
             0
         });
         self.draft.pad_to(next_block(start) - start);
-        self.draft.push_value(kind::SLOTS, &slots);
+        self.draft.repeat(list);
     }
 
     /// Returns where the batch begins.
@@ -315,7 +328,7 @@ impl Log {
         ops.push(DiskOp::Sync { file: file.name() });
         let placed = |place: Place| Place { segment, at: start * CONTENT as u32 + place.at, ..place };
         self.collection.places().for_each(|place| *place = placed(*place));
-        self.place_staged(&placed);
+        self.place_staged(placed);
         self.is_sealed = false;
         placed(Place::in_draft(0..0))
     }

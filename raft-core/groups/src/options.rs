@@ -92,6 +92,7 @@ pub struct Options {
     ///
     /// The limit does not cover state machines, sessions, pending queries, the log's index (48 bytes for each stretch
     /// of consecutive entries), or network buffers (at most about 70 MiB outgoing and 40 MiB incoming for each peer).
+    /// Messages that wait for the next poll may take a sixteenth of the limit in addition.
     pub memory_bytes_max: u64,
     /// The maximum number of snapshots that the node writes at a time, which also limits concurrent snapshot transfers.
     ///

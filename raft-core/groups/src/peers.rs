@@ -7,12 +7,14 @@ use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem;
+use core::ops::Range;
 
 use raft_core::message::{Envelope, Message};
-use raft_core::shared::{SharedLink, append_envelope, read_envelope};
+use raft_core::shared::{EntryRange, SharedLink, append_envelope, append_envelope_with};
 use raft_core::wire::{LinkFigures, WireError};
 use raft_core::{
-    Configuration, Epoch, FeatureLevel, Incarnation, Index, Instant, LogId, Member, NodeId, Span, Term,
+    ClusterId, Configuration, Epoch, FeatureLevel, Incarnation, Index, Instant, LogId, Member, NodeId, Span,
+    Term,
 };
 use serde::{Deserialize, Serialize};
 
@@ -118,13 +120,13 @@ pub(crate) struct ReplicaReport {
     pub(crate) configuration: Configuration,
 }
 
+/// A record that is no Raft message and no ping.
 #[derive(Debug)]
-pub(crate) enum Arrival {
+pub(crate) enum NodeNote {
     /// Both have the number of the survey.
     Survey(GroupId, u64),
     Report(GroupId, u64, Option<Box<ReplicaReport>>),
-    Envelope(Envelope),
-    Note(GroupId, Incarnation, Note),
+    Replica(GroupId, Incarnation, Note),
     /// With the incarnations of the sender and of the receiver.
     Service(GroupId, [Incarnation; 2], Vec<u8>),
 }
@@ -148,6 +150,8 @@ struct Peer {
     /// `pushed` after the last record of the backlog that has entered the link.
     released: u64,
     heartbeats: Heartbeats,
+    /// One of its messages was found to be invalid after its datagram was handled.
+    error: Option<WireError>,
 }
 
 #[derive(Debug, Default)]
@@ -201,6 +205,7 @@ impl Peers {
                     backlog: Backlog::default(),
                     released: 0,
                     heartbeats: Heartbeats::default(),
+                    error: None,
                 });
             }
         }
@@ -238,22 +243,38 @@ impl Peers {
         has_changed
     }
 
-    /// Adds what the datagram completes to `arrivals`. A stranger's is dropped.
+    /// Gives `arrived` the bundles that the datagram completes, except pings. A stranger's is dropped.
     pub(crate) fn handle_datagram(
         &mut self,
         now: Instant,
         from: NodeId,
         datagram: &[u8],
-        arrivals: &mut Vec<Arrival>,
+        arrived: &mut dyn FnMut(&[u8]) -> Result<(), WireError>,
     ) -> Result<(), WireError> {
         let Some(peer) = self.peers.iter_mut().find(|peer| peer.id == from) else { return Ok(()) };
-        let mut result = Ok(());
-        let mut arrived = |bundle: &[u8]| result = result.and(unpack(from, bundle, &mut peer.said, arrivals));
+        let mut result = peer.error.take().map_or(Ok(()), Err);
+        let mut arrived = |bundle: &[u8]| {
+            result = result.and(match record::split(bundle) {
+                Some((PING, body, [])) => decode(body).map(|ping| peer.said = ping),
+                Some(_) | None => arrived(bundle),
+            })
+        };
         peer.link.handle_datagram(now, datagram, self.message_bytes_max, &mut arrived)?;
         if peer.heard.replace(now).is_none() {
             peer.ping(self.own);
         }
         result
+    }
+
+    pub(crate) fn note_error(&mut self, from: NodeId, error: WireError) {
+        self.peers.iter_mut().filter(|peer| peer.id == from).for_each(|peer| peer.error = Some(error));
+    }
+
+    /// Sends an append with these entries in place of its own.
+    #[inline]
+    pub(crate) fn send_append<'a>(&mut self, envelope: &Envelope, entries: impl EntryRange<'a>) {
+        let write = |out: &mut Vec<u8>| append_envelope_with(envelope, entries, out);
+        self.push(envelope.to.id, envelope.cluster, ENTRIES, ENVELOPE, write);
     }
 
     #[allow(clippy::wildcard_enum_match_arm, reason = "all others are short")]
@@ -440,41 +461,37 @@ impl Peer {
     }
 }
 
-fn unpack(
-    from: NodeId,
-    mut bundle: &[u8],
-    said: &mut Ping,
-    arrivals: &mut Vec<Arrival>,
+/// Decodes the notes of a bundle. `envelope` gets the group and the place of each Raft message.
+#[inline]
+pub(crate) fn unpack(
+    bundle: &[u8],
+    notes: &mut Vec<NodeNote>,
+    mut envelope: impl FnMut(GroupId, Range<usize>),
 ) -> Result<(), WireError> {
-    while !bundle.is_empty() {
-        let (kind, body, rest) = record::split(bundle).ok_or(WireError::Malformed)?;
-        match kind {
-            PING => *said = decode(body)?,
-            ENVELOPE => match read_envelope(body).ok_or(WireError::Malformed)? {
-                envelope if envelope.from.id == from => arrivals.push(Arrival::Envelope(envelope)),
-                _ => return Err(WireError::Inconsistent),
-            },
-            NOTE => {
-                let (group, incarnation, note) = decode(body)?;
-                arrivals.push(Arrival::Note(group, incarnation, note));
-            }
-            SERVICE => {
-                let (group, incarnations, note) = decode(body)?;
-                arrivals.push(Arrival::Service(group, incarnations, note));
-            }
-            SURVEY => {
-                let (group, number) = decode(body)?;
-                arrivals.push(Arrival::Survey(group, number));
-            }
-            REPORT => {
-                let (group, number, report) = decode(body)?;
-                arrivals.push(Arrival::Report(group, number, report));
-            }
-            _ => {}
+    let mut rest = bundle;
+    while !rest.is_empty() {
+        let (kind, body);
+        (kind, body, rest) = record::split(rest).ok_or(WireError::Malformed)?;
+        if kind == ENVELOPE {
+            let (group, end) = (body.first_chunk().ok_or(WireError::Malformed)?, bundle.len() - rest.len());
+            envelope(ClusterId(u64::from_le_bytes(*group)), end - body.len()..end);
+        } else {
+            notes.extend(decode_note(kind, body)?);
         }
-        bundle = rest;
     }
     Ok(())
+}
+
+fn decode_note(kind: u8, body: &[u8]) -> Result<Option<NodeNote>, WireError> {
+    Ok(Some(match kind {
+        NOTE => decode(body).map(|(group, incarnation, note)| NodeNote::Replica(group, incarnation, note))?,
+        SERVICE => {
+            decode(body).map(|(group, incarnations, note)| NodeNote::Service(group, incarnations, note))?
+        }
+        SURVEY => decode(body).map(|(group, number)| NodeNote::Survey(group, number))?,
+        REPORT => decode(body).map(|(group, number, report)| NodeNote::Report(group, number, report))?,
+        _ => return Ok(None),
+    }))
 }
 
 fn decode<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, WireError> {

@@ -8,6 +8,7 @@ use serde::Deserialize;
 pub(crate) const HEADER_BYTES: usize = 5;
 
 /// Appends a record with the body that `write` appends.
+#[inline]
 pub(crate) fn push(out: &mut Vec<u8>, kind: u8, write: impl FnOnce(&mut Vec<u8>)) {
     let start = out.len();
     out.extend_from_slice(&[kind, 0, 0, 0, 0]);
@@ -17,6 +18,7 @@ pub(crate) fn push(out: &mut Vec<u8>, kind: u8, write: impl FnOnce(&mut Vec<u8>)
 }
 
 /// The kind and the body of the first record, and the bytes after it.
+#[inline]
 pub(crate) fn split(bytes: &[u8]) -> Option<(u8, &[u8], &[u8])> {
     let ([kind, length @ ..], rest) = bytes.split_first_chunk::<HEADER_BYTES>()?;
     let (body, rest) = rest.split_at_checked(u32::from_le_bytes(*length) as usize)?;

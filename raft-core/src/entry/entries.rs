@@ -16,12 +16,13 @@ use super::Entry;
 /// A subrange keeps the entire allocation alive. The commands of a sequence that was decoded from a message share a
 /// second allocation. If the log is truncated within such a sequence, the removed commands stay in memory as long as
 /// the commands before them do. This costs less than one append per term.
-#[derive(Clone, Default)]
-pub struct Entries {
-    /// None for an empty run, which needs no memory.
-    block: Option<Arc<[Entry]>>,
-    start: usize,
-    end: usize,
+pub struct Entries(Storage);
+
+enum Storage {
+    /// A part of a block, which is not empty.
+    Shared { block: Arc<[Entry]>, start: usize, end: usize },
+    /// No entries, or those that a multi-Raft node has just decoded. The log moves them out, and the node reuses the vector.
+    Owned(Vec<Entry>),
 }
 
 impl Entries {
@@ -34,30 +35,68 @@ impl Entries {
     pub(crate) fn part(&self, from: usize, count: usize) -> Entries {
         let rest = self.len().checked_sub(from);
         assert!(rest.is_some_and(|rest| count <= rest), "a part lies within its run");
-        let start = self.start + from;
-        Entries { block: self.block.clone().filter(|_| count > 0), start, end: start + count }
+        match &self.0 {
+            Storage::Shared { block, start, .. } if count > 0 => {
+                let start = start + from;
+                Entries(Storage::Shared { block: Arc::clone(block), start, end: start + count })
+            }
+            Storage::Shared { .. } | Storage::Owned(_) => Entries::copy_of(&self[from..from + count]),
+        }
+    }
+
+    #[inline(never)]
+    fn copy_of(entries: &[Entry]) -> Entries {
+        if entries.is_empty() { Entries::default() } else { entries.iter().cloned().collect() }
     }
 
     /// Lets go of the other entries of its block.
     pub(crate) fn shrink_to_fit(&mut self) {
-        if self.block.as_ref().is_some_and(|block| block.len() > self.len()) {
-            *self = self.iter().cloned().collect();
+        if matches!(&self.0, Storage::Shared { block, .. } if block.len() > self.len()) {
+            *self = Entries::copy_of(self);
         }
     }
 
     /// A run of just this entry; in the same block, if that has one entry and no other owner.
     #[inline]
     pub(crate) fn replaced_by(mut self, entry: Entry) -> Entries {
-        if let Some([only]) = self.block.as_mut().and_then(Arc::get_mut) {
+        if let Storage::Shared { block, .. } = &mut self.0
+            && let Some([only]) = Arc::get_mut(block)
+        {
             *only = entry;
             return self;
         }
-        Entries::single(entry)
+        Entries(Storage::Shared { block: Arc::new([entry]), start: 0, end: 1 })
     }
 
+    /// Entries that share nothing, so that they can be moved.
+    #[cfg(feature = "groups")]
+    pub(crate) fn owned(entries: Vec<Entry>) -> Entries {
+        Entries(Storage::Owned(entries))
+    }
+
+    /// The vector of such entries.
     #[inline]
-    pub(crate) fn single(entry: Entry) -> Entries {
-        Entries { block: Some(Arc::new([entry])), start: 0, end: 1 }
+    pub(crate) fn as_owned(&mut self) -> Option<&mut Vec<Entry>> {
+        if let Storage::Owned(entries) = &mut self.0 { Some(entries) } else { None }
+    }
+}
+
+impl Default for Entries {
+    #[inline]
+    fn default() -> Entries {
+        Entries(Storage::Owned(Vec::new()))
+    }
+}
+
+impl Clone for Entries {
+    #[inline]
+    fn clone(&self) -> Entries {
+        match self.0 {
+            Storage::Shared { ref block, start, end } => {
+                Entries(Storage::Shared { block: Arc::clone(block), start, end })
+            }
+            Storage::Owned(ref entries) => Entries::copy_of(entries),
+        }
     }
 }
 
@@ -66,7 +105,10 @@ impl Deref for Entries {
 
     #[inline]
     fn deref(&self) -> &[Entry] {
-        self.block.as_ref().map_or(&[], |block| &block[self.start..self.end])
+        match &self.0 {
+            Storage::Shared { block, start, end } => &block[*start..*end],
+            Storage::Owned(entries) => entries,
+        }
     }
 }
 
@@ -86,7 +128,7 @@ impl FromIterator<Entry> for Entries {
     fn from_iter<I: IntoIterator<Item = Entry>>(entries: I) -> Entries {
         let block: Arc<[Entry]> = entries.into_iter().collect();
         let end = block.len();
-        Entries { block: (end > 0).then_some(block), start: 0, end }
+        if end > 0 { Entries(Storage::Shared { block, start: 0, end }) } else { Entries::default() }
     }
 }
 
@@ -174,7 +216,8 @@ mod tests {
 
     #[test]
     fn an_empty_run_has_no_block() {
-        assert!(run(0).block.is_none() && run(3).part(3, 0).block.is_none() && Entries::default().is_empty());
+        assert!(run(0).as_owned().is_some() && run(3).part(3, 0).as_owned().is_some());
+        assert!(Entries::default().is_empty());
         assert_eq!(run(0), Entries::from([]));
     }
 

@@ -48,7 +48,16 @@ use crate::write::{Durable, Identity, Persist, image};
 ///
 /// The queue is bounded by the core (`unsynced_bytes_max`).
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[repr(C)] // A visit of a group prefetches only the first fields.
 pub struct Journal {
+    #[serde(with = "image::writes")]
+    queue: VecDeque<Persist>,
+    /// The log's last index after all writes submitted so far.
+    last_index: Index,
+    /// The log's last index after all batches handed out so far.
+    written_through: Index,
+    under_way: Option<UnderWay>,
+    is_poisoned: bool,
     config: JournalConfig,
     identity: Identity,
     boot: Boot,
@@ -63,17 +72,9 @@ pub struct Journal {
     synced_to: u64,
     /// A durable record confirms `synced_to` through this batch.
     attested: u64,
-    /// The log's last index after all writes submitted so far.
-    last_index: Index,
-    /// The log's last index after all batches handed out so far.
-    written_through: Index,
-    #[serde(with = "image::writes")]
-    queue: VecDeque<Persist>,
     seal_wanted: bool,
     /// The last segment is damaged.
     must_roll: bool,
-    under_way: Option<UnderWay>,
-    is_poisoned: bool,
     /// A buffer for the records of each batch.
     payload: Vec<u8>,
     /// The segments that hold the log, oldest first; the last one is being written.
@@ -604,7 +605,7 @@ impl Journal {
     }
 
     /// Whether it has no segment, since its writes go to a log of many groups.
-    fn is_shared(&self) -> bool {
+    pub(crate) fn is_shared(&self) -> bool {
         cfg!(feature = "groups") && self.position.segment == 0
     }
 

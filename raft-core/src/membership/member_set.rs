@@ -33,6 +33,7 @@ impl MemberSet {
 
     /// Whether the set contains the member.
     #[must_use]
+    #[inline]
     pub fn contains(&self, member: Member) -> bool {
         self.0.contains(&member) // For so few members, a linear search is the fastest.
     }
@@ -42,7 +43,7 @@ impl MemberSet {
         self.0.iter().copied()
     }
 
-    pub(super) fn as_slice(&self) -> &[Member] {
+    pub(crate) fn as_slice(&self) -> &[Member] {
         &self.0
     }
 

@@ -5,11 +5,11 @@ use alloc::boxed::Box;
 use serde::{Deserialize, Serialize};
 
 use super::Node;
-use super::short_queue::ShortQueue;
 use crate::action::Action;
 use crate::config::Config;
 use crate::entry::{Entries, entries_size};
 use crate::invariant::{Checked, check, is_ascending};
+use crate::short_queue::ShortQueue;
 use crate::snapshot::SnapshotMeta;
 use crate::types::{Index, LogId};
 use crate::write::WriteNumber;
@@ -39,7 +39,7 @@ enum Phase {
     Damaged,
     /// Entries, while the batches that are not confirmed leave room for more.
     Entries {
-        unconfirmed: ShortQueue<Batch>,
+        unconfirmed: ShortQueue<Batch, 1>,
         /// Entries that were read back from the disk, and are handed out next.
         loaded: Option<Box<Entries>>,
     },
@@ -121,7 +121,8 @@ impl Applying {
     #[inline]
     pub(super) fn room(&self, bytes_max: u64) -> Option<u64> {
         let Phase::Entries { unconfirmed, .. } = &self.phase else { return None };
-        let queued: u64 = unconfirmed.iter().map(|batch| batch.bytes).sum();
+        let queued: u64 =
+            if unconfirmed.is_empty() { 0 } else { unconfirmed.iter().map(|batch| batch.bytes).sum() };
         bytes_max.checked_sub(queued).filter(|room| *room > 0)
     }
 
@@ -224,6 +225,7 @@ impl Applying {
 impl Node {
     /// The last index that may be handed out: it is committed, and durable on this node. No further entry may be handed out while
     /// a snapshot must go first.
+    #[inline]
     pub(super) fn applicable(&self) -> Index {
         if self.applying.has_snapshot() {
             self.applying.handed_out
@@ -233,6 +235,7 @@ impl Node {
     }
 
     /// The room in the apply queue, in bytes; none if it is full.
+    #[inline]
     pub(super) fn apply_room(&self) -> Option<u64> {
         self.applying.room(self.config.apply_bytes_max)
     }
@@ -253,9 +256,15 @@ impl Node {
         if done < self.applicable() && is_at_hand() { self.apply_room() } else { None }
     }
 
-    /// Hands out committed entries that are durable here, as far as the apply queue has room.
+    /// The action that applies the next entries.
     #[inline(never)]
     pub(super) fn apply(&mut self, room: u64) -> Option<Action> {
+        self.take_entries(room).map(Action::Apply)
+    }
+
+    /// Hands out committed entries that are durable here, as far as the apply queue has room.
+    #[inline(always)]
+    pub(super) fn take_entries(&mut self, room: u64) -> Option<Entries> {
         let through = self.applicable();
         let (entries, bytes) = match self.applying.pop_loaded() {
             Some(loaded) => {
@@ -264,24 +273,31 @@ impl Node {
             }
             None => self.log.slice(self.applying.handed_out.next(), through, room, 0),
         };
-        let last = entries.last()?.index;
+        self.hand_out(entries.last()?.index, entries.len(), bytes);
+        Some(entries)
+    }
+
+    /// Notes that the state machine gets the entries through `last`.
+    #[inline(always)]
+    pub(super) fn hand_out(&mut self, last: Index, count: usize, bytes: u64) {
         assert!(
-            self.applying.handed_out.0 + entries.len() as u64 == last.0,
+            self.applying.handed_out.0 + count as u64 == last.0,
             "each entry is handed out once, in order"
         );
         assert!(self.durability.has_written(last), "only durable entries are applied");
         self.applying.note_batch(last, bytes);
         if self.proposals.len() > 0 {
-            let lost = self.proposals.resolve(&entries);
+            let last = self.log.id_at(last).expect("the log keeps its entries until they are applied");
+            let lost = self.proposals.resolve(&self.log, last);
             self.notices.extend(lost.into_iter().map(Action::Lost));
         }
         assert!(last > Index(0) && last <= self.commit, "only committed entries are applied");
-        Some(Action::Apply(entries))
     }
 
     /// Evicts durable and applied entries from memory, the oldest first; the disk has them. While the state machine is slow or
     /// restores a snapshot, committed entries that wait for it would fill the memory. So entries beyond the room of the apply
     /// queue are evicted too, and are read back in time.
+    #[inline]
     pub(super) fn evict(&mut self) {
         if self.log.bytes() > self.config.cache_bytes_max {
             self.evict_some();

@@ -1,6 +1,5 @@
 //! The newest entries of the log, in memory.
 
-use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::{fmt, slice};
 
@@ -8,7 +7,10 @@ use serde::ser::SerializeSeq;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::entry::{Entries, Entry};
+use crate::short_queue::ShortQueue;
 
+/// With one command in flight, a leader has that command, and one or two that its slowest follower has not acknowledged.
+const INLINE: usize = 3;
 /// Fewer entries are kept one by one: a block of their own would cost more than their clones.
 const RUN_ENTRIES_MIN: usize = 4;
 /// A run stays in memory until its last entry is evicted. So this much may be there beyond the limit of the cache.
@@ -20,8 +22,8 @@ const RUN_BYTES_MAX: u64 = 512 << 10;
 /// the first one would allocate the counter.
 #[derive(Clone, Default)]
 pub(super) struct Cache {
-    parts: VecDeque<Part>,
-    sums: VecDeque<u64>,
+    parts: ShortQueue<Part, INLINE>,
+    sums: ShortQueue<u64, INLINE>,
 }
 
 #[derive(Clone)]
@@ -57,7 +59,7 @@ impl Cache {
     }
 
     #[inline]
-    pub(super) fn sums(&self) -> &VecDeque<u64> {
+    pub(super) fn sums(&self) -> &ShortQueue<u64, INLINE> {
         &self.sums
     }
 
@@ -111,17 +113,35 @@ impl Cache {
         &self.parts[part].entries()[place]
     }
 
-    pub(super) fn iter_from(&self, position: usize) -> impl Iterator<Item = &Entry> {
-        let (part, place) = self.locate(position);
-        let mut parts = self.parts.range(part..).map(Part::entries);
-        let mut entries = parts.next().map_or(&[][..], |first| &first[place..]).iter();
+    /// `count` entries from a position on.
+    #[inline]
+    pub(super) fn range(
+        &self,
+        position: usize,
+        count: usize,
+    ) -> impl ExactSizeIterator<Item = &Entry> + Clone {
+        let (mut part, mut place) = self.locate(position);
         // With a range, the iterator knows its length, and a block is collected in one allocation.
-        (position..self.len()).map(move |_| {
-            if entries.len() == 0 {
-                entries = parts.next().unwrap_or_default().iter();
-            }
-            entries.next().expect("each sum has its entry")
+        (0..count).map(move |_| {
+            let entries = self.parts[part].entries();
+            let entry = &entries[place];
+            (part, place) = if place + 1 < entries.len() { (part, place + 1) } else { (part + 1, 0) };
+            entry
         })
+    }
+
+    pub(super) fn iter_from(&self, position: usize) -> impl Iterator<Item = &Entry> {
+        self.range(position, self.len().saturating_sub(position))
+    }
+
+    /// The newest entry, if finding it reads no allocation.
+    #[cfg(feature = "groups")]
+    #[inline]
+    pub(super) fn newest(&self) -> Option<&Entry> {
+        match (self.parts.heap_capacity() == 0).then(|| self.parts.back())?? {
+            Part::One(entry) => Some(entry),
+            Part::Run(_) => None,
+        }
     }
 
     /// `count` entries from a position on, which have so many bytes, in one block.
@@ -133,25 +153,29 @@ impl Cache {
             return run.part(place, count);
         }
         let is_rest = position + count == self.len() && is_worth_a_run(count, bytes);
-        if !is_rest || !self.parts.range(part..).all(|part| matches!(part, Part::One(_))) {
-            return self.iter_from(position).take(count).cloned().collect();
+        if !is_rest || !(part..self.parts.len()).all(|at| matches!(self.parts[at], Part::One(_))) {
+            return self.range(position, count).cloned().collect();
         }
-        let mut moved = self.parts.drain(part..);
-        let next = |_| match moved.next() {
-            Some(Part::One(entry)) => entry,
-            Some(Part::Run(_)) | None => unreachable!("there is a part for each of these entries"),
-        };
-        let run: Entries = (0..count).map(next).collect();
-        drop(moved);
+        let run: Entries = self.parts.on_heap(|parts| {
+            let mut moved = parts.drain(part..);
+            let next = |_| match moved.next() {
+                Some(Part::One(entry)) => entry,
+                Some(Part::Run(_)) | None => unreachable!("there is a part for each of these entries"),
+            };
+            (0..count).map(next).collect()
+        });
         self.parts.push_back(Part::Run(run.clone()));
         run
     }
 
+    #[inline]
     pub(super) fn drop_oldest(&mut self, count: usize) {
         let (part, place) = self.locate(count);
-        self.parts.drain(..part);
-        self.sums.drain(..count);
-        if let Some(Part::Run(run)) = self.parts.front_mut().filter(|_| place > 0) {
+        self.parts.drop_front(part);
+        self.sums.drop_front(count);
+        if place > 0
+            && let Some(Part::Run(run)) = self.parts.front_mut()
+        {
             *run = run.part(place, run.len() - place);
         }
     }
@@ -159,8 +183,8 @@ impl Cache {
     /// Keeps the oldest `count` entries.
     pub(super) fn truncate(&mut self, count: usize) {
         let (part, place) = self.locate(count);
-        let cut = self.parts.drain(part..).next();
-        self.sums.truncate(count);
+        let cut = self.parts.on_heap(|parts| parts.drain(part..).next());
+        self.sums.on_heap(|sums| sums.truncate(count));
         if let Some(cut) = cut {
             self.push_clones(&cut.entries()[..place]);
         }
@@ -172,10 +196,10 @@ impl Cache {
             run.shrink_to_fit();
         }
         // Without any room, each command after a pause would move all entries to a larger block.
-        if self.parts.capacity() > 2 * self.parts.len() {
+        if self.parts.heap_capacity() > 2 * self.parts.len() {
             self.parts.shrink_to_fit();
         }
-        if self.sums.capacity() > 2 * self.sums.len() {
+        if self.sums.heap_capacity() > 2 * self.sums.len() {
             self.sums.shrink_to_fit();
         }
     }

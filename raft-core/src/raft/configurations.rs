@@ -21,6 +21,8 @@ use crate::types::{FeatureLevel, Index, Member};
 pub(super) struct Configurations {
     /// Invariant: never empty, and in the order of the indexes.
     list: Vec<(Index, Configuration)>,
+    /// A copy of the last item, which each commit reads.
+    latest: (Index, Configuration),
     /// The feature level of the entries before this index is not known.
     level_known_from: Index,
 }
@@ -47,7 +49,7 @@ impl Configurations {
         // In order of index. If the snapshot repeats a configuration of the log, the log's entry stays.
         list.sort_by_key(|(index, _)| *index);
         list.dedup_by(|later, earlier| later.1 == earlier.1);
-        Configurations { list, level_known_from }
+        Configurations { latest: last_of(&list), list, level_known_from }
     }
 
     /// All of them, the oldest first.
@@ -56,8 +58,9 @@ impl Configurations {
     }
 
     /// The one in force: the latest in the log, committed or not.
+    #[inline]
     pub(super) fn latest(&self) -> &(Index, Configuration) {
-        self.list.last().expect("the founding configuration is never removed")
+        &self.latest
     }
 
     /// The one in force as of an index, or else the oldest; and all later ones.
@@ -89,13 +92,12 @@ impl Configurations {
     /// The log gets an entry with a configuration.
     pub(super) fn push(&mut self, index: Index, configuration: Configuration) {
         assert!(self.latest().0 < index, "configurations come in the order of the log");
-        self.list.push((index, configuration));
+        self.edit(|list| list.push((index, configuration)));
     }
 
     /// The log loses the entry at `from`, and all after it.
     pub(super) fn truncate_from(&mut self, from: Index) {
-        self.list.retain(|(index, _)| *index < from);
-        assert!(!self.list.is_empty(), "the oldest configuration is committed");
+        self.edit(|list| list.retain(|(index, _)| *index < from));
     }
 
     /// The log now begins after `base`.
@@ -105,7 +107,7 @@ impl Configurations {
 
     /// A snapshot replaces the whole log.
     pub(super) fn install(&mut self, snapshot: &SnapshotMeta) {
-        self.list = alloc::vec![(snapshot.last.index, snapshot.configuration.clone())];
+        self.edit(|list| *list = alloc::vec![(snapshot.last.index, snapshot.configuration.clone())]);
     }
 
     /// A snapshot covers a part of the log. A server that joined may not know yet which configuration is in force there.
@@ -113,7 +115,7 @@ impl Configurations {
         let last = snapshot.last.index;
         if self.at(last).is_none() {
             let after = self.list.partition_point(|(at, _)| *at <= last);
-            self.list.insert(after, (last, snapshot.configuration.clone()));
+            self.edit(|list| list.insert(after, (last, snapshot.configuration.clone())));
         }
     }
 
@@ -122,9 +124,10 @@ impl Configurations {
         self.list.shrink_to_fit();
     }
 
-    #[cfg(test)]
-    pub(super) fn all_mut(&mut self) -> &mut Vec<(Index, Configuration)> {
-        &mut self.list
+    /// Changes the list in a way that may change its last item.
+    pub(super) fn edit(&mut self, change: impl FnOnce(&mut Vec<(Index, Configuration)>)) {
+        change(&mut self.list);
+        self.latest = last_of(&self.list);
     }
 
     /// `covered` is the last index of the current snapshot.
@@ -134,6 +137,7 @@ impl Configurations {
             self.list.first().is_some_and(|(at, _)| *at <= covered),
             "a configuration is in force as of the snapshot",
         )?;
+        check(self.list.last() == Some(&self.latest), "the latest configuration is the last one")?;
         check(self.latest().0 <= log.last().index, "no configuration outlives its entry")?;
         for entry in log.iter() {
             if let Payload::Configuration(logged) = &entry.payload {
@@ -152,4 +156,8 @@ impl Configurations {
             )
         })
     }
+}
+
+fn last_of(list: &[(Index, Configuration)]) -> (Index, Configuration) {
+    list.last().expect("the oldest configuration is committed, and is never removed").clone()
 }

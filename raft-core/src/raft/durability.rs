@@ -34,7 +34,7 @@ use crate::invariant::{Checked, check};
 use crate::message::{Envelope, Message};
 use crate::raft::log::Log;
 use crate::raft::queue::Queue;
-use crate::raft::short_queue::ShortQueue;
+use crate::short_queue::ShortQueue;
 use crate::snapshot::{Discard, SnapshotMeta};
 use crate::types::{Boot, Index, Instant, Span, Term};
 use crate::write::{Durable, HardState, Persist, Write, WriteNumber};
@@ -96,7 +96,7 @@ pub(crate) struct Durability {
     snapshots: Option<Box<Snapshots>>,
     /// The last index of the log that was submitted; while an install is pending, the index of the snapshot's last entry.
     submitted_through: Index,
-    unsynced: ShortQueue<Unsynced>,
+    unsynced: ShortQueue<Unsynced, 2>,
     unsynced_bytes: u64,
     /// The log is durable through here. Invariant: never above the end of the log.
     log_durable: Index,
@@ -246,6 +246,7 @@ impl Durability {
     }
 
     /// Since when no write became durable, although one is under way.
+    #[inline]
     pub(crate) fn no_progress_since(&self) -> Option<Instant> {
         self.unsynced.front().map(|write| write.oldest_since)
     }
@@ -266,6 +267,7 @@ impl Durability {
     }
 
     /// Whether there is anything to write.
+    #[inline]
     pub(crate) fn is_dirty(&self, log: &Log) -> bool {
         self.hard_state_changed
             || self.truncate_from.is_some()
@@ -292,18 +294,42 @@ impl Durability {
             self.submitted_through.0 + append.len() as u64 == end.0,
             "no entry leaves memory before it is written"
         );
-        assert!(log.last().term <= hard_state.term, "no entry is written before its term");
-        let hard_state = self.hard_state_changed.then_some(hard_state);
+        let (term, hard_state) = (hard_state.term, self.hard_state_changed.then_some(hard_state));
         let truncate_from = self.truncate_from.take_if(|_| install.is_none());
         let discard_through = discard.take_if(|_| install.is_none());
         if let Some(later) = discard {
             self.discard(*later);
         }
-        let number = self.next;
         assert!(
-            hard_state.is_some() || self.hard_state_write < number,
+            hard_state.is_some() || self.hard_state_write < self.next,
             "a hard state is in the write that its promises wait for"
         );
+        self.hard_state_changed = false;
+        let Durable { boot, number } = self.submit(now, log, term, append.len(), bytes);
+        let write = Write { hard_state, truncate_from, append, install, discard_through, used_boot };
+        Persist { boot, number, write, news }
+    }
+
+    /// The index after which the next write appends entries, if it changes nothing else.
+    #[cfg(feature = "groups")]
+    #[inline]
+    pub(crate) fn plain_write_after(&self) -> Option<Index> {
+        let is_plain = !self.hard_state_changed && self.truncate_from.is_none() && self.snapshots.is_none();
+        is_plain.then_some(self.submitted_through)
+    }
+
+    /// Notes a write with the next `count` entries, in the node's term `term`. Returns its proof.
+    #[inline(always)]
+    pub(crate) fn submit(
+        &mut self,
+        now: Instant,
+        log: &Log,
+        term: Term,
+        count: usize,
+        bytes: u64,
+    ) -> Durable {
+        assert!(log.last().term <= term, "no entry is written before its term");
+        let (number, end) = (self.next, Index(self.submitted_through.0 + count as u64));
         self.unsynced.push_back(Unsynced {
             number,
             submitted: now,
@@ -313,14 +339,13 @@ impl Durability {
             log_through: end,
         });
         self.unsynced_bytes += bytes;
-        self.hard_state_changed = false;
         self.submitted_through = end;
         self.next = number.next();
-        let write = Write { hard_state, truncate_from, append, install, discard_through, used_boot };
-        Persist { boot: self.boot, number, write, news }
+        Durable { boot: self.boot, number }
     }
 
     /// A write and all writes before it are synced. Returns whether more has become durable.
+    #[inline]
     pub(crate) fn handle_durable(&mut self, now: Instant, done: Durable) -> bool {
         if done.boot != self.boot || done.number <= self.durable || done.number >= self.next {
             return false;
@@ -338,7 +363,7 @@ impl Durability {
             self.durable.0 + self.unsynced.len() as u64 + 1 == self.next.0,
             "each write is durable or under way"
         );
-        if let Some(oldest) = self.unsynced.iter_mut().next() {
+        if let Some(oldest) = self.unsynced.front_mut() {
             oldest.oldest_since = now;
         }
         true
@@ -371,6 +396,7 @@ impl Durability {
         self.held.push_back(Held { needs, term, envelope });
     }
 
+    #[inline]
     pub(crate) fn has_held(&self) -> bool {
         !self.held.is_empty()
     }
@@ -386,10 +412,11 @@ impl Durability {
 
     /// Whether a write was handed out, and is not durable.
     pub(crate) fn has_unsynced(&self) -> bool {
-        self.unsynced.len() > 0
+        !self.unsynced.is_empty()
     }
 
     /// The last index of the log after the writes that were handed out; none while a pending change takes entries back.
+    #[inline]
     pub(crate) fn submitted_last(&self) -> Option<Index> {
         (self.truncate_from.is_none() && !self.is_installing()).then_some(self.submitted_through)
     }

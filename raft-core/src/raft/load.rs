@@ -110,7 +110,7 @@ impl Raft {
             (Wanted::Entries { from, through, .. }, Loaded::Entries(mut entries)) => {
                 entries.retain(|entry| entry.index <= *through);
                 let entries = self.node.agreeing(*from, entries);
-                self.take_entries(purpose, request.number, *from, entries);
+                self.take_loaded(purpose, request.number, *from, entries);
             }
             (Wanted::Chunk { snapshot, .. }, Loaded::Gone) => {
                 let is_current =
@@ -129,7 +129,7 @@ impl Raft {
         }
     }
 
-    fn take_entries(&mut self, purpose: Purpose, number: u64, from: Index, entries: Vec<Entry>) {
+    fn take_loaded(&mut self, purpose: Purpose, number: u64, from: Index, entries: Vec<Entry>) {
         if entries.is_empty() {
             return self.forget_fetch(purpose, number);
         }

@@ -44,15 +44,20 @@ use crate::types::{Index, LogId, Term};
 
 /// Consecutive entries after a base.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[repr(C)] // A visit of a group prefetches only the first fields.
 pub(crate) struct Log {
     base: LogId,
     last: LogId,
+    /// The index in the last item of `term_starts`, or that of the base. Nearly all lookups are for the last term.
+    last_term_from: Index,
+    /// The index of the first entry in `cache`, or the one after `last`.
+    cached_from: Index,
+    /// The sum of the entry before the first one in `cache`.
+    sum_before: u64,
     /// Where each term after the base starts. Invariant: both indexes and terms grow from item to item.
     term_starts: Vec<LogId>,
     /// Consecutive entries through `last`.
     cache: Cache,
-    /// The sum of the entry before the first one in `cache`.
-    sum_before: u64,
     recent: Recent,
 }
 
@@ -65,7 +70,23 @@ impl Log {
             sum += entry.size();
             (entry, sum)
         });
-        Log { base, last, term_starts, cache: cached.collect(), sum_before: 0, recent: Recent::default() }
+        let (cache, last_term_from): (Cache, _) =
+            (cached.collect(), term_starts.last().unwrap_or(&base).index);
+        let cached_from = Index(last.index.0 + 1 - cache.len() as u64);
+        Log {
+            base,
+            last,
+            term_starts,
+            last_term_from,
+            cache,
+            cached_from,
+            sum_before: 0,
+            recent: Recent::default(),
+        }
+    }
+
+    fn find_last_term(&self) -> Index {
+        self.term_starts.last().unwrap_or(&self.base).index
     }
 
     /// The entry before the log's first entry.
@@ -79,8 +100,9 @@ impl Log {
     }
 
     /// Bytes of the entries in memory.
+    #[inline]
     pub(crate) fn bytes(&self) -> u64 {
-        self.cache.sums().back().map_or(0, |sum| sum - self.sum_before)
+        self.sum_of(self.cache.len()) - self.sum_before
     }
 
     /// How many terms the log has.
@@ -89,31 +111,35 @@ impl Log {
     }
 
     /// The entries from this index on are in memory.
+    #[inline]
     pub(crate) fn cached_from(&self) -> Index {
-        Index(self.last.index.0 + 1 - self.cache.len() as u64)
+        self.cached_from
     }
 
     /// The term at an index; none before the base and beyond the end.
+    #[inline]
     pub(crate) fn term_at(&self, index: Index) -> Option<Term> {
-        if index == self.base.index {
-            return Some(self.base.term);
+        if index >= self.last_term_from {
+            (index <= self.last.index).then_some(self.last.term)
+        } else {
+            self.earlier_term_at(index)
         }
-        if index < self.base.index || index > self.last.index {
-            return None;
-        }
-        if self.term_starts.last().is_some_and(|start| start.index <= index) {
-            return Some(self.last.term);
-        }
+    }
+
+    fn earlier_term_at(&self, index: Index) -> Option<Term> {
         let after = self.term_starts.partition_point(|start| start.index <= index);
-        Some(self.term_starts[after - 1].term)
+        let start = after.checked_sub(1).map_or(&self.base, |last| &self.term_starts[last]);
+        (index >= self.base.index).then_some(start.term)
     }
 
     /// The identity of the entry at an index, where the term is known.
+    #[inline]
     pub(crate) fn id_at(&self, index: Index) -> Option<LogId> {
         self.term_at(index).map(|term| LogId { term, index })
     }
 
     /// Whether the log holds exactly this entry.
+    #[inline]
     pub(crate) fn holds(&self, id: LogId) -> bool {
         self.term_at(id.index) == Some(id.term)
     }
@@ -163,6 +189,24 @@ impl Log {
         self.any_slice(from, through, bytes_max, ahead_bytes_max)
     }
 
+    /// The number and the bytes of the entries in memory from `from` through `through`: `bytes_max` at most, but at least one entry if
+    /// there is one.
+    #[inline(always)]
+    pub(crate) fn span(&self, from: Index, through: Index, bytes_max: u64) -> (usize, u64) {
+        let (start, all) = (self.count_before(from), self.count_before(through.next()));
+        if from < self.cached_from() || start >= all {
+            return (0, 0);
+        }
+        let before = self.sum_of(start);
+        // Nearly always, all entries fit and no search is needed.
+        let bytes = self.sum_of(all) - before;
+        if bytes <= bytes_max {
+            return (all - start, bytes);
+        }
+        let end = self.cache.sums().partition_point(|sum| *sum <= before + bytes_max).max(start + 1);
+        (end - start, self.sum_of(end) - before)
+    }
+
     fn any_slice(
         &mut self,
         from: Index,
@@ -170,23 +214,12 @@ impl Log {
         bytes_max: u64,
         ahead_bytes_max: u64,
     ) -> (Entries, u64) {
-        let cached_from = self.cached_from();
-        if from < cached_from || from > through {
+        let (count, bytes) = self.span(from, through, bytes_max);
+        if count == 0 {
             return (Entries::default(), 0);
         }
         let (start, all) = (self.count_before(from), self.count_before(through.next()));
-        if start >= all {
-            return (Entries::default(), 0);
-        }
-        let before = self.sum_of(start);
-        let most = before.saturating_add(bytes_max);
-        // Nearly always, all entries fit and no search is needed.
-        let end = if self.sum_of(all) <= most {
-            all
-        } else {
-            self.cache.sums().partition_point(|sum| *sum <= most).clamp(start + 1, all)
-        };
-        let (count, bytes) = (end - start, self.sum_of(end) - before);
+        let (before, end) = (self.sum_of(start), start + count);
         if let Some(run) = self.recent.find(from, count) {
             return (run, bytes);
         }
@@ -200,14 +233,8 @@ impl Log {
         (if run.len() == count { run } else { run.part(0, count) }, bytes)
     }
 
-    /// Keeps a run in `recent` that a follower has just appended. It no longer needs those that its state machine has got.
-    #[inline(always)]
-    pub(crate) fn remember(&mut self, run: &Entries, handed_out: Index) {
-        self.recent.release_through(handed_out);
-        self.recent.remember(run);
-    }
-
     /// Bytes of the entries in memory from `from` through `through`.
+    #[inline]
     pub(crate) fn bytes_between(&self, from: Index, through: Index) -> u64 {
         self.sum_of(self.count_before(through.next())).saturating_sub(self.sum_of(self.count_before(from)))
     }
@@ -225,21 +252,27 @@ impl Log {
     }
 
     /// How many of the entries in memory are before an index.
+    #[inline]
     fn count_before(&self, index: Index) -> usize {
         let count = index.0.saturating_sub(self.cached_from().0);
         usize::try_from(count).map_or(self.cache.len(), |count| count.min(self.cache.len()))
     }
 
     /// The sum through the first `count` entries in memory.
+    #[inline]
     fn sum_of(&self, count: usize) -> u64 {
         count.checked_sub(1).map_or(self.sum_before, |at| self.cache.sums()[at])
     }
 
     /// Evicts the oldest `count` entries from memory.
+    #[inline]
     fn drop_oldest(&mut self, count: usize) {
         self.sum_before = self.sum_of(count);
         self.cache.drop_oldest(count);
-        self.recent.forget_before(self.cached_from());
+        self.cached_from.0 += count as u64;
+        if !self.recent.is_empty() {
+            self.recent.forget_before(self.cached_from());
+        }
     }
 
     /// Adds the next entry.
@@ -250,18 +283,30 @@ impl Log {
         self.cache.push(entry, sum);
     }
 
-    /// Adds the next entries.
-    pub(crate) fn append_run(&mut self, run: &Entries) {
-        run.iter().for_each(|entry| self.note_next(entry));
-        self.cache.extend(run, self.sum_of(self.cache.len()));
+    /// Adds the next entries. Those that nobody shares are moved. Others are kept in `recent`, in place of the runs that the state machine
+    /// has got.
+    #[inline(always)]
+    pub(crate) fn append_run(&mut self, run: &mut Entries, handed_out: Index) {
+        if let Some(entries) = run.as_owned() {
+            return entries.drain(..).for_each(|entry| self.append(entry));
+        }
+        if let [entry] = &run[..] {
+            self.append(entry.clone());
+        } else {
+            run.iter().for_each(|entry| self.note_next(entry));
+            self.cache.extend(run, self.sum_of(self.cache.len()));
+        }
+        self.recent.release_through(handed_out);
+        self.recent.remember(run);
     }
 
     #[inline(always)]
     fn note_next(&mut self, entry: &Entry) {
         assert!(entry.index == self.last.index.next(), "an append leaves no gap");
         assert!(entry.term >= self.last.term, "terms never fall along a log");
-        if self.term_starts.last().is_none_or(|start| start.term < entry.term) {
+        if self.last.term < entry.term || self.term_starts.is_empty() {
             self.term_starts.push(entry.id());
+            self.last_term_from = entry.index;
         }
         self.last = entry.id();
     }
@@ -272,9 +317,10 @@ impl Log {
         let Some(last) = self.id_at(from.previous()) else { return };
         let left = self.count_before(from);
         self.cache.truncate(left);
+        self.cached_from = self.cached_from.min(from);
         self.recent.forget_from(from);
         while self.term_starts.pop_if(|start| start.index >= from).is_some() {}
-        self.last = last;
+        (self.last, self.last_term_from) = (last, self.find_last_term());
     }
 
     /// Discards the entries through `base`.
@@ -290,6 +336,7 @@ impl Log {
             None => {}
         }
         self.base = base;
+        self.last_term_from = self.find_last_term();
     }
 
     /// Replaces the log by an empty one after an installed snapshot.
@@ -303,6 +350,16 @@ impl Log {
         if above > 0 {
             let enough = self.cache.sums().partition_point(|sum| *sum < self.sum_before + above) + 1;
             self.drop_oldest(enough.min(self.count_before(through.next())));
+        }
+    }
+
+    /// Evicts the entries through an index.
+    #[cfg(feature = "groups")]
+    #[inline]
+    pub(crate) fn evict_through(&mut self, through: Index) {
+        let count = self.count_before(through.next());
+        if count > 0 {
+            self.drop_oldest(count);
         }
     }
 
@@ -328,6 +385,27 @@ impl Log {
         self.cache.iter_from(self.count_before(from))
     }
 
+    /// `count` entries in memory from an index on.
+    #[cfg(feature = "groups")]
+    #[inline]
+    pub(crate) fn range(&self, from: Index, count: usize) -> impl ExactSizeIterator<Item = &Entry> + Clone {
+        self.cache.range(self.count_before(from), count)
+    }
+
+    /// An entry in memory.
+    #[cfg(feature = "groups")]
+    #[inline]
+    pub(crate) fn entry(&self, index: Index) -> &Entry {
+        self.cache.entry(self.count_before(index))
+    }
+
+    /// See [`Cache::newest`].
+    #[cfg(feature = "groups")]
+    #[inline]
+    pub(crate) fn newest(&self) -> Option<&Entry> {
+        self.cache.newest()
+    }
+
     pub(crate) fn check_invariants(&self) -> Checked {
         let starts = &self.term_starts;
         check(starts.is_sorted_by(|a, b| a.index < b.index && a.term < b.term), "the starts of terms grow")?;
@@ -338,12 +416,18 @@ impl Log {
         )?;
         let newest = starts.last().unwrap_or(&self.base);
         check(
-            newest.term == self.last.term && newest.index <= self.last.index,
+            newest.term == self.last.term
+                && newest.index <= self.last.index
+                && newest.index == self.last_term_from,
             "the last entry is of the last term",
         )?;
         check(
             self.cache.len().checked_sub(1).is_none_or(|at| self.cache.entry(at).id() == self.last),
             "the entries in memory end where the log does",
+        )?;
+        check(
+            self.cached_from.0 + self.cache.len() as u64 == self.last.index.0 + 1,
+            "the entries in memory are counted",
         )?;
         let mut sum = self.sum_before;
         self.cache.iter().try_for_each(|(entry, cached)| {

@@ -41,108 +41,112 @@ use crate::message::{Envelope, Message};
 use crate::snapshot::SnapshotMeta;
 use crate::stop::StopReason;
 use crate::types::{Boot, Index, Instant, LogId, Member, Nonce, Round, Span};
-use crate::write::{Identity, WriteNumber};
+use crate::write::{Identity, Persist, WriteNumber};
 
 /// The state that all roles share: log, disk, time. The methods of the roles take it as a parameter.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[repr(C)] // A visit of a group prefetches only the first fields.
 pub(super) struct Node {
     pub(super) config: Arc<Config>,
     pub(super) identity: Identity,
     pub(super) boot: Boot,
     pub(super) hard_state: Ballot,
+    /// The commit index. Invariant: applied <= handed out to apply <= commit <= last.
+    pub(super) commit: Index,
+    /// The host's last reading of its clock.
+    pub(super) reading: Instant,
+    /// The time of this boot. It grows with the readings, and stands still when a reading is below the previous one.
+    pub(super) now: Instant,
+    /// How often a reading was below the previous one.
+    pub(super) set_backs: u64,
+    /// When a message of a leader last arrived, in any term. None once the host has said that this leader is gone.
+    pub(super) leader_heard: Option<Instant>,
+    pub(super) grants: Grants,
+    pub(super) jitter: Jitter,
+    pub(super) policy: Option<Box<Policy>>,
+    #[serde(skip)] // A node that has stopped has no image.
+    pub(super) stopped: Option<Box<StopReason>>,
+    /// The members that have not yet told what they have heard of this node.
+    pub(super) recall: Option<Box<Recalling>>,
+    /// This node's disk was set back.
+    pub(super) set_back: Option<SetBack>,
+    /// The node runs on a copy of its files, and has neither followed a leader nor led in this boot.
+    pub(super) survey: Option<Box<TermSurvey>>,
+    /// An incoming snapshot. There is no image while one comes in.
+    #[serde(skip)]
+    pub(super) receiving: Option<Box<Receiving>>,
+    /// Actions that report results of reads and proposals to the host. Not in an image, which is taken after the last poll.
+    #[serde(skip)]
+    pub(super) notices: Queue<Action>,
+    pub(super) reported: RoleChange,
+    /// A tick before this time has no effect, unless another event comes first: see `idle.rs`.
+    #[serde(skip)]
+    pub(super) idle_until: Instant,
+    /// The first kind of output to poll. The kinds before it were polled since the last event, and were empty.
+    pub(super) next_output: Output,
+    /// The last tick found a leader with nothing to do, and only answers to its heartbeats have come since: see `idle.rs`.
+    #[serde(skip)]
+    pub(super) leads_idly: bool,
+    /// The cluster is idle, and this node waits for nothing: see `quiescence.rs`.
+    pub(super) is_quiet: bool,
+    /// The host wanted something since this node last woke the others.
+    pub(super) is_wanted: bool,
+    /// Since a leader was last heard, a candidate with an older log has asked for this node's vote.
+    pub(super) has_newer_log: bool,
+    /// The host keeps the rest of the disk in reserve.
+    pub(super) is_disk_low: bool,
+    pub(super) lag: super::fitness::Lag,
+    /// See [`FollowerState::is_unready`](crate::message::FollowerState::is_unready).
+    pub(super) is_unready: bool,
+    /// The state is on disk: see `checkpoints.rs`.
+    pub(super) uses_checkpoints: bool,
+    /// The host lets commit notices wait for the next append: see `sending.rs`.
+    #[serde(skip)]
+    pub(super) delays_notices: bool,
+    /// A committed entry that the log lacks, and as of which this node is no member: see [`Message::NotMember`].
+    pub(super) removed_as_of: Option<LogId>,
+    pub(super) repair: Repair,
+    pub(super) reads: LocalReads,
+    pub(super) promises: Promises,
+    pub(super) configurations: Configurations,
+    pub(super) proposals: Proposals,
+    pub(super) applying: Applying,
+    pub(super) durability: Durability,
     pub(super) log: Log,
+
+    // The replication of commands uses none of the following.
     /// The peers that have a link, each with its room: see `link.rs`.
     pub(super) links: Vec<(Member, u64)>,
     /// At a host of many groups: the other nodes that it reaches. See `shared.rs`.
     #[cfg(feature = "groups")]
     #[serde(skip)]
     pub(super) present: Option<Arc<[crate::types::NodeId]>>,
-    /// The host lets commit notices wait for the next append: see `sending.rs`.
-    #[serde(skip)]
-    pub(super) delays_notices: bool,
-    pub(super) configurations: Configurations,
     /// The pre-votes since this node last knew a leader.
     pub(super) pre_votes: PreVotes,
-    /// A committed entry that the log lacks, and as of which this node is no member: see [`Message::NotMember`].
-    pub(super) removed_as_of: Option<LogId>,
-    pub(super) policy: Option<Box<Policy>>,
     /// How many membership changes this node accepted in this boot.
     pub(super) changes: u64,
-    pub(super) durability: Durability,
-    /// The commit index. Invariant: applied <= handed out to apply <= commit <= last.
-    pub(super) commit: Index,
-    pub(super) applying: Applying,
     pub(super) loads: Loads,
     /// The current snapshot: one that this node took and made durable, or one that it received and installed.
     pub(super) snapshot: Option<Box<SnapshotMeta>>,
-    /// The state is on disk: see `checkpoints.rs`.
-    pub(super) uses_checkpoints: bool,
     pub(super) decay: Decay,
-    /// An incoming snapshot. There is no image while one comes in.
-    #[serde(skip)]
-    pub(super) receiving: Option<Box<Receiving>>,
     pub(super) transfers_restarted: u64,
-    /// The host's last reading of its clock.
-    pub(super) reading: Instant,
-    /// How often a reading was below the previous one.
-    pub(super) set_backs: u64,
-    /// The time of this boot. It grows with the readings, and stands still when a reading is below the previous one.
-    pub(super) now: Instant,
-    /// When a message of a leader last arrived, in any term. None once the host has said that this leader is gone.
-    pub(super) leader_heard: Option<Instant>,
     /// The election deadline at the moment when the host said so.
     pub(super) usual_deadline: Instant,
-    pub(super) grants: Grants,
     /// A counter of this boot: it numbers pre-votes, read questions, abstention questions and incoming transfers.
     pub(super) questions: Round,
-    pub(super) jitter: Jitter,
-    pub(super) proposals: Proposals,
-    pub(super) reads: LocalReads,
-    pub(super) repair: Repair,
-    /// The node runs on a copy of its files, and has neither followed a leader nor led in this boot.
-    pub(super) survey: Option<Box<TermSurvey>>,
     /// The nonce of this boot.
     pub(super) nonce: Nonce,
-    pub(super) promises: Promises,
-    /// The members that have not yet told what they have heard of this node.
-    pub(super) recall: Option<Box<Recalling>>,
-    /// This node's disk was set back.
-    pub(super) set_back: Option<SetBack>,
     /// The last index at the previous round of heartbeats, sent or received.
     pub(super) last_at_round: Index,
-    /// Since a leader was last heard, a candidate with an older log has asked for this node's vote.
-    pub(super) has_newer_log: bool,
-    /// The host keeps the rest of the disk in reserve.
-    pub(super) is_disk_low: bool,
     /// `is_disk_low` is set only because of the disks of other voters, so another leader would be no better.
     pub(super) are_voters_low: bool,
-    pub(super) lag: super::fitness::Lag,
-    /// See [`FollowerState::is_unready`](crate::message::FollowerState::is_unready).
-    pub(super) is_unready: bool,
     /// The length of a copy of the state on disk: as the store estimates it, or that of the last one.
     pub(super) copy_bytes: u64,
-    /// The cluster is idle, and this node waits for nothing: see `quiescence.rs`.
-    pub(super) is_quiet: bool,
-    /// The host wanted something since this node last woke the others.
-    pub(super) is_wanted: bool,
-    /// Actions that report results of reads and proposals to the host. Not in an image, which is taken after the last poll.
-    #[serde(skip)]
-    pub(super) notices: Queue<Action>,
-    pub(super) reported: RoleChange,
-    /// The first kind of output to poll. The kinds before it were polled since the last event, and were empty.
-    pub(super) next_output: Output,
-    /// A tick before this time has no effect, unless another event comes first: see `idle.rs`.
-    #[serde(skip)]
-    pub(super) idle_until: Instant,
-    /// The last tick found a leader with nothing to do, and only answers to its heartbeats have come since: see `idle.rs`.
-    #[serde(skip)]
-    pub(super) leads_idly: bool,
-    #[serde(skip)] // A node that has stopped has no image.
-    pub(super) stopped: Option<Box<StopReason>>,
 }
 
 impl Node {
     /// The configuration in force: the latest in the log, committed or not (Raft §6).
+    #[inline]
     pub(super) fn configuration(&self) -> &Configuration {
         &self.configurations.latest().1
     }
@@ -220,6 +224,11 @@ impl Node {
     /// The action that writes all that is pending.
     #[inline(never)]
     pub(super) fn persist(&mut self) -> Option<Action> {
+        Some(Action::Persist(self.next_write()))
+    }
+
+    #[inline(always)]
+    pub(super) fn next_write(&mut self) -> Persist {
         let news = News {
             commit: self.commit,
             has_other_voters: !self.is_sole_voter(),
@@ -227,8 +236,7 @@ impl Node {
             grant: self.grants.stored,
         };
         let used_boot = self.set_back.as_ref().map(|set_back| set_back.boot);
-        let persist = self.durability.next_write(self.now, *self.hard_state, &mut self.log, used_boot, news);
-        Some(Action::Persist(persist))
+        self.durability.next_write(self.now, *self.hard_state, &mut self.log, used_boot, news)
     }
 
     /// Keeps an answer back until a write is durable.
@@ -281,9 +289,10 @@ impl Node {
     }
 
     /// The same for several entries.
-    pub(super) fn append_run(&mut self, run: &Entries) {
+    #[inline(always)]
+    pub(super) fn append_run(&mut self, run: &mut Entries) {
         run.iter().for_each(|entry| self.note_entry(entry));
-        self.log.append_run(run);
+        self.log.append_run(run, self.applying.handed_out);
     }
 
     #[inline(always)]

@@ -1,21 +1,21 @@
 //! Commands that this node proposed and whose outcome is not known yet.
 
-use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
 use super::Node;
+use super::log::Log;
 use crate::action::Action;
-use crate::entry::Entry;
 use crate::invariant::{Checked, check, is_ascending};
+use crate::short_queue::ShortQueue;
 use crate::types::{Instant, LogId};
 
 /// Open proposals, in the order of their creation and so of their deadlines. Indexes grow within a term. A later term of this
 /// node may begin at a lower index than its earlier term ended.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Proposals {
-    open: VecDeque<(LogId, Instant)>,
+    open: ShortQueue<(LogId, Instant), 1>,
 }
 
 impl Proposals {
@@ -23,9 +23,9 @@ impl Proposals {
         self.open.len()
     }
 
-    /// Frees spare capacity, but for one proposal.
+    /// Frees spare capacity.
     pub(crate) fn shrink_to_fit(&mut self) {
-        self.open.shrink_to(1);
+        self.open.shrink_to_fit();
     }
 
     pub(crate) fn add(&mut self, id: LogId, deadline: Instant) {
@@ -36,17 +36,15 @@ impl Proposals {
         self.open.front().map(|(_, deadline)| *deadline)
     }
 
-    /// Consecutive entries are committed. Their own proposals end in [`Action::Apply`]. Other proposals that they [decide](is_decided)
-    /// are lost, and are returned.
-    pub(crate) fn resolve(&mut self, committed: &[Entry]) -> Vec<LogId> {
+    /// The entries of the log through `last` are committed. Their own proposals end in [`Action::Apply`]. Other proposals that they
+    /// [decide](is_decided) are lost, and are returned.
+    pub(crate) fn resolve(&mut self, log: &Log, last: LogId) -> Vec<LogId> {
         let mut lost = Vec::new();
-        let (Some(first), Some(last)) = (committed.first(), committed.last()) else { return lost };
         let mut resolves = |id: LogId| {
-            if !is_decided(id, last.id()) {
+            if !is_decided(id, last) {
                 return false;
             }
-            let at = id.index.0.checked_sub(first.index.0).and_then(|at| usize::try_from(at).ok());
-            if at.and_then(|at| committed.get(at)).is_none_or(|entry| entry.id() != id) {
+            if id.index > last.index || !log.holds(id) {
                 lost.push(id);
             }
             true
@@ -76,7 +74,7 @@ impl Proposals {
 
     /// Whether the outcome of this proposal is still to be reported.
     pub(crate) fn contains(&self, id: LogId) -> bool {
-        self.open.binary_search_by_key(&id, |(open, _)| *open).is_ok()
+        self.open.get(self.open.partition_point(|(open, _)| *open < id)).is_some_and(|(open, _)| *open == id)
     }
 
     pub(super) fn check_invariants(&self, node: &Node) -> Checked {

@@ -20,10 +20,6 @@ impl<T> Default for Queue<T> {
 }
 
 impl<T> Queue<T> {
-    pub(crate) const fn new() -> Queue<T> {
-        Queue(None)
-    }
-
     /// Frees spare capacity.
     pub(crate) fn shrink_to_fit(&mut self) {
         if self.is_empty() {

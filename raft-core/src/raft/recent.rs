@@ -10,7 +10,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::entry::{Entries, Entry};
-use crate::raft::short_queue::ShortQueue;
+use crate::short_queue::ShortQueue;
 use crate::types::Index;
 
 /// How many runs are kept: enough for the appends of one turn, and for the write of the turn before, whose entries are applied
@@ -20,7 +20,7 @@ const RUNS_MAX: usize = 8;
 /// Runs of entries that the log also has in memory. The disk, each follower and the state machine mostly need the same run: it is
 /// copied once, and shared.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Recent(ShortQueue<Run>);
+pub(crate) struct Recent(ShortQueue<Run, 2>);
 
 /// Consecutive entries between two indexes.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -62,7 +62,8 @@ impl Recent {
     #[inline(always)]
     pub(crate) fn single(&self, index: Index) -> Option<&Entries> {
         let is_it = |run: &&Run| run.first == index && run.last == index;
-        let run = self.0.back().filter(is_it).or_else(|| self.0.before_back().filter(is_it));
+        let run =
+            self.0.back().filter(is_it).or_else(|| self.0.get(self.0.len().wrapping_sub(2)).filter(is_it));
         run.map(|run| &run.entries)
     }
 
@@ -74,6 +75,11 @@ impl Recent {
         let run = self.0.iter().rev().find(|run| run.first <= from && through <= run.last)?;
         let before = usize::try_from(from.0 - run.first.0).ok()?;
         Some(run.entries.part(before, count))
+    }
+
+    #[inline]
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
     }
 
     /// Discards the runs that have entries before an index.
@@ -94,7 +100,7 @@ impl Recent {
 
     /// Discards all runs.
     pub(crate) fn clear(&mut self) {
-        self.0.clear();
+        self.0 = ShortQueue::new();
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Entries> {

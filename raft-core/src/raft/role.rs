@@ -13,6 +13,7 @@ use crate::action::RoleName;
     clippy::large_enum_variant,
     reason = "a node has one role, and a box would slow each message to a leader"
 )]
+#[repr(u8)] // With the tag first, a follower uses only the beginning.
 pub(super) enum Role {
     Follower(Follower),
     PreCandidate(PreCandidate),

@@ -177,6 +177,21 @@ impl Raft {
         self.is_receiving()
     }
 
+    /// Whether nothing is under way here but the replication of commands by a known leader.
+    pub(crate) fn is_steady(&self) -> bool {
+        let node = &self.node;
+        let has_plain_role = match &self.role {
+            Role::Leader(leader) => leader.has_no_step(node) && !self.is_sending_snapshot(),
+            Role::Follower(follower) => follower.leader.is_some() && node.config.priority == 0,
+            Role::PreCandidate(_) | Role::Candidate(_) => false,
+        };
+        has_plain_role
+            && !node.is_quiet
+            && node.configurations.latest().0 <= node.applying.applied
+            && node.repair.under_way().is_none()
+            && self.memory().read_back == 0
+    }
+
     /// Call it when no action is left to poll. It changes nothing, and asks the same functions that decide after the sync.
     #[inline]
     pub(crate) fn after_sync(&self) -> AfterSync {
@@ -217,14 +232,13 @@ impl Raft {
         }
     }
 
+    #[inline]
     pub(crate) fn evict_used(&mut self) {
         let mut used = self.node.applying.applied.min(self.node.durability.log_durable());
         if let Role::Leader(leader) = &self.role {
             used = leader.peers.iter().fold(used, |used, (_, peer)| used.min(peer.matched));
         }
-        if used >= self.node.log.cached_from() {
-            self.node.log.evict(used, 0);
-        }
+        self.node.log.evict_through(used);
     }
 
     /// Keeps only the entries in memory that can't be read back. A leader needs its uncommitted ones.

@@ -147,6 +147,12 @@ impl Raft {
         self.node.configuration()
     }
 
+    /// Whether the state machine has got at least so many bytes of entries since the current snapshot.
+    #[inline]
+    pub(crate) fn has_handed_out(&self, bytes: u64) -> bool {
+        self.node.applying.bytes_since_snapshot >= bytes
+    }
+
     /// The last index that may be applied now.
     pub(crate) fn applicable(&self) -> Index {
         self.node.applicable()

@@ -1,9 +1,8 @@
 //! The appends that are under way to one peer.
 
-use alloc::collections::VecDeque;
-
 use serde::{Deserialize, Serialize};
 
+use crate::short_queue::ShortQueue;
 use crate::types::{Index, Instant, Span};
 
 /// The most appends under way to one peer. Beyond that, entries wait and share an append.
@@ -12,7 +11,7 @@ const APPENDS_MAX: usize = 1_024;
 /// Appends under way, oldest first.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Window {
-    pub(super) appends: VecDeque<Sent>,
+    pub(super) appends: ShortQueue<Sent, 2>,
     pub(super) bytes: u64,
     /// When the peer last acknowledged one, or was asked what it has.
     pub(super) waits_since: Instant,
@@ -29,12 +28,14 @@ pub(crate) struct Sent {
 }
 
 impl Window {
+    #[inline]
     pub(super) fn push(&mut self, sent: Sent) {
         self.bytes += sent.bytes;
         self.appends.push_back(sent);
     }
 
     /// Whether a further append may follow.
+    #[inline]
     pub(super) fn has_room(&self, bytes_max: u64) -> bool {
         self.appends.len() < APPENDS_MAX && self.bytes < bytes_max
     }
@@ -51,18 +52,14 @@ impl Window {
     }
 
     /// Whether nothing is under way, and no timer runs.
+    #[inline]
     pub(super) fn is_at_rest(&self) -> bool {
         self.appends.is_empty()
     }
 
-    /// Room for one append stays, so that a command now and then needs no allocation.
+    /// Frees spare capacity.
     pub(super) fn shrink_to_fit(&mut self) {
-        self.appends.shrink_to(1);
-    }
-
-    #[cfg(test)]
-    pub(super) fn capacity(&self) -> usize {
-        self.appends.capacity()
+        self.appends.shrink_to_fit();
     }
 
     /// Removes the appends through `matched`. Returns how long the newest one has taken.

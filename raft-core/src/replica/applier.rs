@@ -33,6 +33,8 @@ pub struct Applier<S> {
     pub(super) program: Program,
     /// The state has data of a release that recorded no types, and no snapshot has recorded them since.
     pub(super) is_unrecorded: bool,
+    /// The last shapes of commands in the applied log are those of this program. Each glance asks for that.
+    has_own_shapes: bool,
     /// The store has entries of a batch that is not committed, or has failed. Between two works it can only be the latter.
     is_in_batch: bool,
 }
@@ -108,6 +110,7 @@ impl<S: StateMachine> Applier<S> {
             owner,
             program,
             is_unrecorded: false,
+            has_own_shapes: false,
             is_in_batch: false,
         };
         applier.adopt(last, sessions);
@@ -124,9 +127,15 @@ impl<S: StateMachine> Applier<S> {
     pub(super) fn adopt(&mut self, last: LogId, sessions: Sessions) {
         let has_no_types = sessions.types().writer.is_none() && last.index > Index(0);
         (self.last, self.sessions) = (last, Applier::<S>::recode(sessions, &self.program));
+        self.compare_shapes();
         if has_no_types {
             self.trust();
         }
+    }
+
+    /// Call it whenever the logged shapes may have changed.
+    fn compare_shapes(&mut self) {
+        self.has_own_shapes = self.sessions.types().logged.as_ref() == Some(&self.program.commands);
     }
 
     /// Takes this program's types for those of data that has none.
@@ -242,6 +251,7 @@ impl<S: StateMachine> Applier<S> {
         let undecodable = |error: &dyn Display| StopReason::Undecodable { at, what: format!("{error}") };
         if let (Some(shapes), _) = split_shapes(bytes).map_err(|error| undecodable(&error))? {
             let noted = self.sessions.types_mut().note_logged(shapes, at.term, &self.program.commands);
+            self.compare_shapes();
             noted.map_err(|what| StopReason::Types { what })?;
         }
         if self.sessions.types().skips(at.term) {
@@ -354,6 +364,7 @@ impl<S: StateMachine> Applier<S> {
         let mark = Mark::new(self.owner, last, sessions.take_changes());
         self.state.store().map_or(Ok(()), |store| store.install(input, &mark))?;
         (self.sessions, self.last) = (sessions, last);
+        self.compare_shapes();
         Ok(())
     }
 
@@ -384,7 +395,7 @@ impl<S: StateMachine> Applier<S> {
         let logged_shapes = match &self.sessions.types().logged {
             None if self.sessions.types().is_trusted => LoggedShapes::Missing,
             None => LoggedShapes::None,
-            Some(logged) if *logged == self.program.commands => LoggedShapes::Own,
+            Some(_) if self.has_own_shapes => LoggedShapes::Own,
             Some(_) => LoggedShapes::Compatible,
         };
         let glance = Glance {

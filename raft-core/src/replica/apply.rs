@@ -1,18 +1,27 @@
 //! Applies committed entries, and answers the clients that wait for them.
 
+use alloc::collections::VecDeque;
+
 use super::applier::{Applied, Glance};
-use super::command::Origin;
 use super::tickets::{ForwardState, Waiting};
-use super::{Outcome, OutcomeOf, Replica, StateMachine, StopReason};
+use super::{ActionOf, Outcome, OutcomeOf, Replica, ReplicaAction, StateMachine, StopReason, Ticket};
 use crate::entry::{Entry, Payload};
 use crate::types::{Index, LogId};
+
+/// What the open requests need to know of an applied entry.
+#[derive(Clone, Copy)]
+pub(super) struct Awaited {
+    /// The request that waits for it.
+    by: Option<Ticket>,
+    begins_term: bool,
+}
 
 impl<S: StateMachine> Replica<S> {
     /// Applies committed entries in order, or leaves that to a detached applier.
     #[inline(never)]
     pub(super) fn apply(&mut self, entries: &[Entry]) {
         if let Some(backlog) = &mut self.backlog {
-            return backlog.push(entries);
+            return backlog.push(entries.iter());
         }
         let rules = self.rules();
         for entry in entries {
@@ -42,40 +51,60 @@ impl<S: StateMachine> Replica<S> {
         entry: &Entry,
         applied: Applied<S::Response, S::Answer>,
     ) -> Result<(), StopReason> {
-        let Applied { id, is_command, outcome, digest, .. } = applied;
+        let awaited = self.awaited(entry, &applied);
+        self.conclude(applied, awaited, |out, ticket, outcome| {
+            out.push_back(ReplicaAction::Reply(ticket, outcome))
+        })
+    }
+
+    /// Finds the request that waits for this entry. The proposer finds it by term and index. A member that forwarded the
+    /// command finds it by the origin in the entry.
+    #[inline]
+    pub(super) fn awaited(&self, entry: &Entry, applied: &Applied<S::Response, S::Answer>) -> Awaited {
+        let id = entry.id();
         assert!(
-            id == entry.id() && id.index == self.applied.next(),
+            applied.id == id && id.index == self.applied.next(),
             "the state has each entry once, in order"
         );
+        let by = applied.outcome.as_ref().filter(|_| !self.tickets.is_empty()).and_then(|(origin, _)| {
+            let here = origin.filter(|origin| {
+                origin.member == self.raft.identity().member && origin.boot == self.raft.boot()
+            });
+            let forwarded = here.and_then(|origin| self.tickets.forwarded(origin.request));
+            let forwarded = forwarded.filter(|(_, forwarded)| forwarded.is_in(entry));
+            self.tickets.by_log(id).or(forwarded.map(|(ticket, _)| ticket))
+        });
+        Awaited { by, begins_term: matches!(entry.payload, Payload::Noop) }
+    }
+
+    /// The rest of [`note_applied`](Replica::note_applied), which no longer needs the entry. `reply` gets the queue of actions too.
+    #[inline]
+    pub(super) fn conclude(
+        &mut self,
+        Applied { id, is_command, outcome, digest, .. }: Applied<S::Response, S::Answer>,
+        awaited: Awaited,
+        reply: impl FnOnce(&mut VecDeque<ActionOf<S>>, Ticket, OutcomeOf<S>),
+    ) -> Result<(), StopReason> {
         self.applied = id.index;
         if is_command {
             self.stamps.applied_at = self.now;
         }
-        if let Some((origin, mut outcome)) = outcome.filter(|_| !self.tickets.is_empty()) {
+        if let (Some(ticket), Some((_, mut outcome))) = (awaited.by, outcome) {
             if let Outcome::Opened(session) = &mut outcome {
                 *session = session.for_clients(self.raft.identity().epoch);
             }
-            self.answer_waiter(entry, origin, outcome);
+            if self.close(ticket, &outcome) {
+                reply(&mut self.out, ticket, outcome);
+            }
         }
-        self.end_displaced(id);
-        if matches!(entry.payload, Payload::Noop) {
-            self.end_cut_off(id); // Each term begins with such an entry.
+        if !self.tickets.is_empty() {
+            self.end_displaced(id);
+        }
+        if awaited.begins_term {
+            self.end_cut_off(id);
         }
         digest.map_or(Ok(()), |digest| self.take_digest(digest))?;
         self.take_planned_digest()
-    }
-
-    /// Ends the request that waits for this entry. The proposer finds it by term and index. A member that forwarded the
-    /// command finds it by the origin in the entry.
-    fn answer_waiter(&mut self, entry: &Entry, origin: Option<Origin>, outcome: OutcomeOf<S>) {
-        let here = origin
-            .filter(|origin| origin.member == self.raft.identity().member && origin.boot == self.raft.boot());
-        let forwarded = here.and_then(|origin| self.tickets.forwarded(origin.request));
-        let (id, forwarded) = (entry.id(), forwarded.filter(|(_, forwarded)| forwarded.is_in(entry)));
-        let waiter = self.tickets.by_log(id).or(forwarded.map(|(ticket, _)| ticket));
-        if let Some(ticket) = waiter {
-            self.end(ticket, outcome);
-        }
     }
 
     /// Ends the forwards that were accepted at this entry's index. If another entry has taken their place, they can never commit.

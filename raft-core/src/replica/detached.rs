@@ -8,7 +8,6 @@
 //! arrive meanwhile form the next batch.
 
 use alloc::boxed::Box;
-use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
@@ -24,6 +23,7 @@ use crate::entry::Entry;
 use crate::error::RestoreError;
 use crate::invariant::check;
 use crate::journal::Journal;
+use crate::short_queue::ShortQueue;
 use crate::types::{Index, Instant, LogId, Span};
 use crate::write::Restored;
 
@@ -49,7 +49,7 @@ pub enum DetachError {
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Backlog {
     /// Handed out by the core, and not applied: at most `apply_bytes_max`.
-    entries: VecDeque<Entry>,
+    entries: ShortQueue<Entry, 1>,
     pub(super) bytes: u64,
     /// Bytes of the entries that were applied since the last sync.
     unsynced: u64,
@@ -86,9 +86,20 @@ impl Backlog {
         self.busy.get_or_insert(Busy { since: now, entries: 0, work_began: now })
     }
 
-    pub(super) fn push(&mut self, entries: &[Entry]) {
-        self.bytes += entries.iter().map(Entry::size).sum::<u64>();
-        self.entries.extend(entries.iter().cloned());
+    pub(super) fn push<'a>(&mut self, entries: impl Iterator<Item = &'a Entry>) {
+        self.entries.extend(entries.inspect(|entry| self.bytes += entry.size()).cloned());
+    }
+
+    #[cfg(feature = "groups")]
+    #[inline]
+    pub(super) fn len(&self) -> usize {
+        self.entries.len()
+    }
+
+    #[cfg(feature = "groups")]
+    #[inline]
+    pub(super) fn is_busy(&self) -> bool {
+        self.busy.is_some()
     }
 
     #[cfg(feature = "groups")]
@@ -96,6 +107,7 @@ impl Backlog {
         self.entries.shrink_to_fit();
     }
 
+    #[inline]
     pub(super) fn pop(&mut self) -> Option<Entry> {
         let entry = self.entries.pop_front()?;
         (self.bytes, self.unsynced) = (self.bytes - entry.size(), self.unsynced.saturating_add(entry.size()));
@@ -256,7 +268,8 @@ impl<S: StateMachine> Replica<S> {
             }
         }
         let count = pause_at.map_or(WORK_MAX, |at| (at.0 - self.applied.0).min(WORK_MAX as u64) as usize);
-        let entries: Vec<Entry> = backlog.entries.iter().take(count).cloned().collect();
+        let entries: Vec<Entry> =
+            (0..count.min(backlog.entries.len())).map(|at| backlog.entries[at].clone()).collect();
         if entries.is_empty()
             && let Some(job) = backlog.restore.take()
         {

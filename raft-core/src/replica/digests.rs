@@ -23,6 +23,7 @@ mod stability;
 mod taking;
 
 use alloc::collections::BTreeMap;
+use alloc::vec::Vec;
 
 use serde::{Deserialize, Serialize};
 
@@ -47,7 +48,10 @@ const UNHEARD_MAX: usize = 16;
 
 /// The last digests of each member, this one included.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[repr(C)] // A visit of a group prefetches only the first fields.
 pub(super) struct Digests {
+    stability: Stability,
+    rounds: Rounds,
     members: BTreeMap<Member, Taken>,
     /// The last index of the snapshot that was on the disk at the start.
     started_from: Index,
@@ -55,15 +59,23 @@ pub(super) struct Digests {
     is_copy: bool,
     /// The entry of the configuration by which the digests were judged.
     judged_by: Option<LogId>,
-    rounds: Rounds,
-    stability: Stability,
 }
 
-/// The digests that a member took in one boot, by index. Invariant: at most [`KEPT`].
+/// The digests that a member took in one boot, in the order of their indexes. Invariant: at most [`KEPT`].
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 struct Taken {
     boot: Boot,
-    digests: BTreeMap<Index, StateDigest>,
+    digests: Vec<StateDigest>,
+}
+
+impl Taken {
+    fn find(&self, index: Index) -> Result<usize, usize> {
+        self.digests.binary_search_by_key(&index, |digest| digest.last.index)
+    }
+
+    fn last_index(&self) -> Option<Index> {
+        self.digests.last().map(|digest| digest.last.index)
+    }
 }
 
 /// The result of comparing the digests after one entry.
@@ -98,8 +110,8 @@ impl Digests {
                 .filter_map(|other| self.get(*other, ours.last.index))
                 .any(|theirs| theirs.contradicts(*ours) != is_equal)
         };
-        let is_disputed = taken.digests.values().rev().take(AGREEMENTS).any(|ours| meets(ours, false));
-        let agreements = taken.digests.values().filter(|ours| meets(ours, true)).count();
+        let is_disputed = taken.digests.iter().rev().take(AGREEMENTS).any(|ours| meets(ours, false));
+        let agreements = taken.digests.iter().filter(|ours| meets(ours, true)).count();
         !is_disputed && (agreements >= AGREEMENTS || taken.digests.len() >= UNHEARD_MAX)
     }
 
@@ -108,17 +120,22 @@ impl Digests {
         let taken = self.members.entry(member).or_default();
         if boot != taken.boot {
             // The member has restarted, and may have another state now.
-            *taken = Taken { boot, digests: BTreeMap::new() };
+            *taken = Taken { boot, digests: Vec::new() };
         }
-        let before = taken.digests.insert(digest.last.index, digest);
-        if taken.digests.len() > KEPT {
-            taken.digests.pop_first();
+        match taken.find(digest.last.index) {
+            Ok(at) => core::mem::replace(&mut taken.digests[at], digest) != digest,
+            Err(at) => {
+                taken.digests.reserve_exact(1);
+                taken.digests.insert(at, digest);
+                taken.digests.drain(..taken.digests.len().saturating_sub(KEPT));
+                true
+            }
         }
-        before != Some(digest)
     }
 
     fn get(&self, member: Member, index: Index) -> Option<StateDigest> {
-        self.members.get(&member)?.digests.get(&index).copied()
+        let taken = self.members.get(&member)?;
+        taken.find(index).ok().map(|at| taken.digests[at])
     }
 
     /// Compares the digest of member `own` with those of the others.
@@ -137,9 +154,10 @@ impl Digests {
             return if has_heard_enough { Verdict::Agreed } else { Verdict::Open };
         }
         // A voter that was silent at the index before, too, may be down. It is not waited for.
-        let taken = self.members.get(&own).and_then(|taken| taken.digests.range(..index).next_back());
+        let taken =
+            self.members.get(&own).and_then(|taken| taken.digests.iter().rfind(|it| it.last.index < index));
         let may_come = |member| {
-            of(member).is_none() && taken.is_none_or(|(before, _)| self.get(member, *before).is_some())
+            of(member).is_none() && taken.is_none_or(|before| self.get(member, before.last.index).is_some())
         };
         let may_win = |digest: StateDigest| {
             configuration.is_quorum(|member| of(member) == Some(digest) || may_come(member))
@@ -154,7 +172,7 @@ impl Digests {
         if self.is_copy || self.members.is_empty() {
             return;
         }
-        self.members.retain(|_, taken| taken.digests.keys().next_back().is_some_and(|last| *last > agreed));
+        self.members.retain(|_, taken| taken.last_index() > Some(agreed));
         if self.members.is_empty() {
             self.members = BTreeMap::new(); // An emptied map keeps its last node.
         }
@@ -164,8 +182,8 @@ impl Digests {
         self.members.values().try_for_each(|taken| {
             check(taken.digests.len() <= KEPT, "the digests of a member are bounded")?;
             check(
-                taken.digests.iter().all(|(at, digest)| *at == digest.last.index),
-                "a digest is kept under its index",
+                taken.digests.is_sorted_by(|a, b| a.last.index < b.last.index),
+                "the digests of a member are in order",
             )
         })
     }
@@ -205,7 +223,7 @@ impl<S: StateMachine> Replica<S> {
     /// The index of this replica's newest digest, or 0.
     fn last_digest(&self) -> Index {
         let taken = self.digests.members.get(&self.raft.identity().member);
-        taken.and_then(|taken| taken.digests.keys().next_back()).copied().unwrap_or_default()
+        taken.and_then(Taken::last_index).unwrap_or_default()
     }
 
     /// Takes the digest of another member.
@@ -261,7 +279,7 @@ impl<S: StateMachine> Replica<S> {
     /// Judges all of this replica's digests again. Returns whether it has stopped.
     fn stop_if_outvoted(&mut self) -> bool {
         let taken = self.digests.members.get(&self.raft.identity().member).cloned().unwrap_or_default();
-        let reason = taken.digests.into_values().rev().find_map(|ours| match self.compare(ours) {
+        let reason = taken.digests.into_iter().rev().find_map(|ours| match self.compare(ours) {
             Verdict::Outvoted(theirs) => Some(StopReason::Differs { ours, theirs }),
             Verdict::Open | Verdict::Agreed | Verdict::Split => None,
         });

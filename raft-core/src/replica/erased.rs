@@ -159,6 +159,13 @@ impl<S: StateMachine> Worked<S> {
         entries.iter().map(|entry| (entry.id.index, entry.is_skipped))
     }
 
+    /// Whether the work has only applied entries and answered queries.
+    #[inline]
+    #[must_use]
+    pub fn has_only_applied(&self) -> bool {
+        matches!(self.done, Done::Applied { .. }) && self.failure.is_none()
+    }
+
     #[inline]
     #[must_use]
     pub fn restored_through(&self) -> Option<Index> {

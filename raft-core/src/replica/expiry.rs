@@ -30,9 +30,13 @@ impl Expiry {
 impl<S: StateMachine> Replica<S> {
     /// The applied table has these sessions above its limit. They count only if no entry that closes sessions for that reason can be
     /// waiting: none of this node, and none of an earlier leader.
+    #[inline]
     pub(super) fn note_excess(&mut self, excess: Vec<SessionId>) {
+        if excess.is_empty() {
+            return self.expiry.excess.clear();
+        }
         let settled = self.expiry.proposed.max(LogId { term: self.raft.term(), index: Index(0) });
-        let counts = !excess.is_empty() && !self.is_damaged && self.raft.id_at(self.applied) >= Some(settled);
+        let counts = !self.is_damaged && self.raft.id_at(self.applied) >= Some(settled);
         self.expiry.excess = if counts { excess } else { Vec::new() };
     }
 

@@ -16,7 +16,7 @@ use super::{Outcome, OutcomeOf, Replica, ReplicaAction, StateMachine, Ticket};
 use crate::config::Config;
 use crate::error::{Limit, Refused};
 use crate::message::{Envelope, Forward, ForwardAnswer, ForwardOutcome, ForwardRefusal, Message};
-use crate::types::{Boot, Index, Instant, Member, Span};
+use crate::types::{Boot, Index, Instant, Member, Span, Term};
 
 /// The follower's side.
 impl<S: StateMachine> Replica<S> {
@@ -78,14 +78,19 @@ impl<S: StateMachine> Replica<S> {
 
     /// After a handover the former leader is running, and its answers may take a long round trip. Otherwise it is probably dead, and
     /// waiting for it would only delay the clients' retries.
+    #[inline]
     pub(super) fn notice_term_after(&mut self, is_handover: bool) {
         let term = self.raft.term();
         if self.raft.is_leader() {
             self.first_led.get_or_insert(term);
         }
-        if term == self.term {
-            return;
+        if term != self.term {
+            self.enter_new_term(term, is_handover);
         }
+    }
+
+    #[cold]
+    fn enter_new_term(&mut self, term: Term, is_handover: bool) {
         self.term = term;
         self.refuse_held();
         let Config { heartbeat_interval, election_timeout, .. } = self.config.raft;

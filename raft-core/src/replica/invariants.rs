@@ -42,7 +42,9 @@ impl<S: StateMachine> Replica<S> {
         }
         let ((last, is_waiting), (queued, is_owed)) = (self.raft.submitted(), self.journal.submitted());
         check(last.is_none_or(|last| last == queued), "the journal's log ends where the core's does")?;
-        check(is_waiting == is_owed, "the journal has each write that the core waits for")?;
+        // A shared log takes most writes directly from the core.
+        let is_bypassed = is_waiting && self.journal.is_shared();
+        check(is_waiting == is_owed || is_bypassed, "the journal has each write that the core waits for")?;
         self.check_requests()
     }
 

@@ -27,7 +27,7 @@ pub struct DiskUse {
 impl<S: StateMachine> Replica<S> {
     /// About how long a snapshot with the whole state would be, if the state machine tells.
     pub(super) fn state_bytes(&self) -> Option<u64> {
-        self.applier.as_ref().map_or(self.glance.snapshot_bytes, Applier::snapshot_bytes)
+        self.applier.as_deref().map_or(self.glance.snapshot_bytes, Applier::snapshot_bytes)
     }
 
     /// The disk space that this replica uses now and will need next.

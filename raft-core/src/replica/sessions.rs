@@ -175,7 +175,13 @@ impl Sessions {
     }
 
     /// The sessions that must expire so that the responses fit. The least recently used one is the last.
+    #[inline]
     pub(super) fn excess(&self, bytes_max: u64) -> Vec<SessionId> {
+        if self.bytes <= bytes_max { Vec::new() } else { self.least_used(bytes_max) }
+    }
+
+    #[cold]
+    fn least_used(&self, bytes_max: u64) -> Vec<SessionId> {
         let (mut excess, mut bytes) = (Vec::new(), self.bytes);
         let mut oldest = self.by_use();
         while bytes > bytes_max

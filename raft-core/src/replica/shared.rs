@@ -3,7 +3,6 @@
 use alloc::sync::Arc;
 
 use super::clients::encode_command;
-use super::detached::Backlog;
 use super::snapshots::Form;
 use super::tickets::Waiting;
 use super::{Applier, LoadOutcome, Replica, ReplicaConfig, SessionRequest, StateMachine, Ticket, Work};
@@ -13,13 +12,12 @@ use crate::heard::Knowledge;
 use crate::journal::SharedWrite;
 use crate::load::{LoadRequest, Loaded};
 use crate::raft::shared::AfterSync;
-use crate::types::{Index, Instant, LogId, Member, NodeId, Span};
+use crate::types::{Index, Instant, Member, NodeId, Span};
+use crate::write::Durable;
 
 /// A leader that is short of memory remembers so many forwards of each peer. Each one takes about so many bytes.
 const DECISIONS_KEPT: usize = 64;
 const DECISION_BYTES: u64 = 64;
-/// Above this many bytes, entries are applied as work, which the host can interrupt between two commands.
-const IN_PLACE_BYTES_MAX: u64 = 8 << 10;
 
 #[doc(hidden)]
 impl<S: StateMachine> Replica<S> {
@@ -66,20 +64,14 @@ impl<S: StateMachine> Replica<S> {
     }
 
     #[must_use]
+    #[inline]
     pub fn has_write(&self) -> bool {
         self.journal.has_write()
     }
 
-    /// The next write for a batch, which may have entries of this replica already. `handle_batch_done` ends all that were taken.
+    /// The next write for a batch, which may have entries of this replica already. `handle_synced` ends all that were taken.
     pub fn take_write(&mut self, follows_entries: bool) -> Option<SharedWrite> {
         self.journal.take_write(follows_entries)
-    }
-
-    /// The entry before the next write, if that write only appends commands.
-    #[must_use]
-    #[inline]
-    pub fn next_append_follows(&self) -> Option<LogId> {
-        self.raft.id_at(self.journal.next_append()?.index.previous())
     }
 
     /// What this replica does when the writes that were taken are durable. Call it when no action is left to poll.
@@ -93,48 +85,21 @@ impl<S: StateMachine> Replica<S> {
         }
     }
 
-    /// As `handle_batch_done`, for a batch that ended at `then`. The host has acted on [`after_sync`](Replica::after_sync) at that time,
-    /// and has given the replica no event since it asked.
-    pub fn handle_earlier_batch_done(&mut self, then: Instant) {
-        self.advance(then);
-        if let Some(durable) = self.journal.handle_batch_done() {
-            self.raft.note_durable(then, durable);
-        }
-    }
-
-    /// Whether a few committed entries wait for a state in memory, so that [`apply_in_place`](Replica::apply_in_place) may be called.
-    #[must_use]
+    /// A batch has ended at `then`, and the replica has had no event since. It had the writes that were taken, and those of a sink through
+    /// `bypassed`. If it `is_answered`, the host has acted on [`after_sync`](Replica::after_sync).
     #[inline]
-    pub fn can_apply_in_place(&self) -> bool {
-        let is_short =
-            |backlog: &Backlog| (1..=IN_PLACE_BYTES_MAX).contains(&backlog.bytes) && !backlog.is_out;
-        self.backlog.as_ref().is_some_and(is_short)
-            && !self.is_damaged
-            && self.stopped.is_none()
-            && !self.raft.uses_checkpoints()
-            && self.planned_digest().is_none()
-    }
-
-    /// Applies those entries on this thread, without a `Work`. `skipped` gets the indexes of the commands that a session has kept from the
-    /// state machine.
-    pub fn apply_in_place(&mut self, applier: &mut Applier<S>, skipped: &mut dyn FnMut(Index)) {
-        let rules = self.rules();
-        while let Some(entry) = self.backlog.as_mut().and_then(Backlog::pop) {
-            let applied = applier.apply(&entry, rules);
-            if applied.as_ref().is_ok_and(|applied| applied.is_skipped) {
-                skipped(entry.index);
-            }
-            if let Err(reason) = applied.and_then(|applied| self.note_applied(&entry, applied)) {
-                return self.stop(reason);
-            }
+    pub fn handle_synced(&mut self, then: Instant, bypassed: Option<Durable>, is_answered: bool) {
+        let proofs = self.journal.end_shared_batch().into_iter().chain(bypassed);
+        let Some(durable) = proofs.max_by_key(|proof| proof.number).filter(|_| self.stopped.is_none()) else {
+            return;
+        };
+        self.advance(then);
+        if is_answered {
+            return self.raft.note_durable(then, durable);
         }
-        self.glance = applier.whole_glance();
-        self.note_excess(applier.sessions.excess(rules.session_bytes_max));
-        self.raft.handle_applied(self.applied);
-        if self.applied >= self.raft.applicable() {
-            self.note_rest();
-        }
-        self.review_unready();
+        self.raft.handle_durable(then, durable);
+        self.notice_term();
+        self.notice_stop();
     }
 
     /// As of the writes that were taken.
@@ -203,6 +168,7 @@ impl<S: StateMachine> Replica<S> {
 
     /// False if `poll_work` can have nothing but a snapshot.
     #[must_use]
+    #[inline]
     pub fn may_have_work(&self) -> bool {
         self.backlog.as_ref().is_some_and(|backlog| backlog.bytes > 0 || backlog.restore.is_some())
             || self.tickets.has_ready()
@@ -243,6 +209,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// Call it after each message. A quiet leader forgets the forwards, so a follower stays awake until its own have ended.
+    #[inline]
     pub fn stay_awake_for_requests(&mut self) {
         if self.raft.is_quiet() && self.tickets.iter().next().is_some() {
             self.wake(self.reading);
@@ -250,6 +217,7 @@ impl<S: StateMachine> Replica<S> {
     }
 
     /// Frees the entries that neither the state nor a follower needs. Their memory is reused while the processor's cache has it.
+    #[inline]
     pub fn evict_used(&mut self) {
         self.raft.evict_used();
     }
@@ -261,7 +229,6 @@ impl<S: StateMachine> Replica<S> {
         if self.raft.is_quiet() {
             self.digests.forget_agreed();
         }
-        self.journal.shrink_to_fit();
         self.tickets.shrink_to_fit();
         self.admission.shrink_to_fit();
         self.out.shrink_to_fit();

@@ -172,12 +172,18 @@ impl<S: StateMachine> Replica<S> {
             .max(rewritten.saturating_mul(self.config.snapshot_after_percent) / 100)
     }
 
+    /// Whether so many are applied. The first comparison is the cheaper one.
+    #[inline]
+    pub(super) fn has_grown(&self) -> bool {
+        self.raft.has_handed_out(self.config.snapshot_after_bytes)
+            && self.applied_bytes() >= self.snapshot_threshold()
+    }
+
     fn wanted_snapshot(&self) -> Option<Form> {
         if self.put_off == Some(Form::Any) {
             return None;
         }
-        let grown = self.applied_bytes() >= self.snapshot_threshold()
-            || self.raft.status().terms > self.config.snapshot_after_terms;
+        let grown = self.has_grown() || self.raft.status().terms > self.config.snapshot_after_terms;
         // A snapshot that covers less than the follower has applied is of no use to it.
         let is_requested = self.raft.requested_snapshot().is_some_and(|least| self.applied >= least);
         let is_futile = self.too_long().is_some_and(|refused| self.applied_bytes() < refused.again_at);
@@ -217,7 +223,7 @@ impl<S: StateMachine> Replica<S> {
             plan,
             last,
             configuration,
-            content,
+            content: content.map(Box::new),
             copy_bytes,
             read_back: self.checks.program.read_back,
             write: S::try_write,

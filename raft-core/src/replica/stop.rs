@@ -1,5 +1,6 @@
 //! How a replica stops.
 
+use alloc::boxed::Box;
 use alloc::string::ToString;
 
 use super::{Replica, ReplicaAction, StateMachine};
@@ -9,7 +10,15 @@ use crate::stop::StopReason;
 
 impl<S: StateMachine> Replica<S> {
     /// Stops the node if the core has stopped.
+    #[inline]
     pub(super) fn notice_stop(&mut self) {
+        if self.raft.stopped().is_some() {
+            self.follow_core_stop();
+        }
+    }
+
+    #[cold]
+    fn follow_core_stop(&mut self) {
         match self.raft.stopped() {
             None => {}
             Some(_) if self.stopped.is_some() => {}
@@ -40,7 +49,7 @@ impl<S: StateMachine> Replica<S> {
             Some(marker) => self.journal.record_stop(marker),
             None => self.journal.handle_failure(),
         }
-        self.stopped = Some(reason.clone());
+        self.stopped = Some(Box::new(reason.clone()));
         let changes = self.raft.take_changes();
         self.raft.stop(reason);
         self.out.retain(|action| match action {

@@ -165,27 +165,30 @@ impl<Q> Waiting<Q> {
 /// Invariant: each request is in exactly the indexes that fit the event it waits for. Only [`insert`](Tickets::insert) and
 /// [`close`](Tickets::close) add and remove requests there.
 #[derive(Clone, Debug, Serialize, Deserialize)]
+#[repr(C)] // A visit of a group prefetches only the first fields.
 pub(super) struct Tickets<Q> {
-    tickets_max: usize,
-    issued: u64,
-    /// The number of forwards so far.
-    requests: u64,
+    /// Forwards to send at the next poll, for the first time or again.
+    sending: BTreeSet<u64>,
+    ready: BTreeSet<(Index, Ticket)>,
     open: FifoMap<Ticket, Waiting<Q>>,
     /// By term *and* index: at the same index, another leader's entry is another command.
     by_log: FifoMap<LogId, Ticket>,
+    tickets_max: usize,
+    issued: u64,
+    /// The replica's own request for a barrier, which does not count towards `tickets_max`. See `settling.rs`.
+    pub(super) barrier: Option<Ticket>,
+    /// Accepted forwards, by the index of their entry.
+    accepted: BTreeSet<(Index, Ticket)>,
+
+    // The replication of commands uses none of the following.
+    /// The number of forwards so far.
+    requests: u64,
     by_read: FifoMap<ReadId, Ticket>,
     by_request: FifoMap<u64, Ticket>,
     /// Forwards that the leader has not answered.
     unanswered: BTreeSet<u64>,
-    /// Forwards to send at the next poll, for the first time or again.
-    sending: BTreeSet<u64>,
-    /// Accepted forwards, by the index of their entry.
-    accepted: BTreeSet<(Index, Ticket)>,
-    ready: BTreeSet<(Index, Ticket)>,
     timers: BTreeSet<(Instant, Ticket)>,
     repeats: Repeats,
-    /// The replica's own request for a barrier, which does not count towards `tickets_max`. See `settling.rs`.
-    pub(super) barrier: Option<Ticket>,
 }
 
 impl<Q> Tickets<Q> {
@@ -236,6 +239,18 @@ impl<Q> Tickets<Q> {
             let Tickets { issued, requests, repeats, .. } = *self;
             *self = Tickets { issued, requests, repeats, ..Tickets::new(self.tickets_max) };
         }
+    }
+
+    /// Prefetches the fields that a command uses. A follower only asks whether it has any request.
+    #[cfg(feature = "groups")]
+    #[inline(always)]
+    pub(super) fn prefetch(&self, leads: bool) {
+        let bytes = if leads {
+            core::mem::offset_of!(Self, requests)
+        } else {
+            core::mem::offset_of!(Self, open) + 32
+        };
+        crate::prefetch::prefetch_bytes(self, bytes);
     }
 
     /// A new ticket. It is not open before [`insert`](Tickets::insert).

@@ -17,7 +17,9 @@ mod state;
 
 use alloc::format;
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
+use core::ops::Deref;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -47,7 +49,18 @@ pub(super) struct Types {
 
 /// What the library knows about the running program's state machine without its Rust type.
 #[derive(Clone)]
-pub(super) struct Program {
+pub(super) struct Program(Arc<ProgramParts>);
+
+impl Deref for Program {
+    type Target = ProgramParts;
+
+    fn deref(&self) -> &ProgramParts {
+        &self.0
+    }
+}
+
+/// A replica and its applier share them.
+pub(super) struct ProgramParts {
     /// The encoded shapes of all versions of its command type.
     pub(super) commands: Bytes,
     pub(super) types: Types,
@@ -83,17 +96,22 @@ impl Program {
             .and(check_readable("response", &responses))
             .and(state.as_ref().map(drop).map_err(String::clone));
         let (commands, responses) = (encode(&commands), encode(&responses));
-        Program {
+        Program(Arc::new(ProgramParts {
             commands,
             types: Types { responses, state: state.unwrap_or_default() },
             read_back,
             problem: problem.err(),
-        }
+        }))
     }
 
     #[cfg(test)]
     pub(super) fn unknown() -> Program {
-        Program { commands: Bytes::new(), types: Types::default(), read_back: ReadBack::NEVER, problem: None }
+        Program(Arc::new(ProgramParts {
+            commands: Bytes::new(),
+            types: Types::default(),
+            read_back: ReadBack::NEVER,
+            problem: None,
+        }))
     }
 
     /// # Errors

@@ -26,7 +26,7 @@ impl<S: StateMachine> Groups<S> {
         command: &S::Command,
     ) -> Result<Ticket, GroupError> {
         let (group, node) = self.find(now, group)?;
-        group.wake(node);
+        group.wake_for_visit(node);
         // A follower only forwards the command.
         let may_append = !group.is_leader || group.may_append(node);
         let Some(running) = group.phase.running() else { return Err(group.refusal()) };

@@ -43,14 +43,14 @@ impl<S: StateMachine> Group<S> {
 
     /// Takes a message for a replica that does not run. The sender of a rollback check cannot campaign before it has an answer, so its
     /// question is kept for the start. All other messages are lost.
-    pub(super) fn handle_before_start(&mut self, envelope: Envelope) {
+    pub(super) fn handle_before_start(&mut self, envelope: &Envelope) {
         if envelope.message.class() == MessageClass::Replication {
             self.is_unheard = false;
         } else if matches!(envelope.message, Message::Recall(_))
             && matches!(self.phase, Phase::Waiting { .. } | Phase::Starting)
         {
             self.inbox.envelopes.retain(|earlier| earlier.from.id != envelope.from.id);
-            self.inbox.envelopes.push(envelope);
+            self.inbox.envelopes.push(envelope.clone());
         }
     }
 }

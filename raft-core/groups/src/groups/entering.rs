@@ -136,6 +136,14 @@ impl Entering {
         self.call.iter_mut().for_each(|call| call.ask_at = now);
     }
 
+    /// Whether this replica neither enters nor lets another one enter.
+    pub(super) fn is_idle(&self, now: Instant) -> bool {
+        self.call.is_none()
+            && self.change.is_none()
+            && self.requests.is_empty()
+            && self.withdraws_until <= now
+    }
+
     pub(super) fn forget_requests(&mut self) {
         (self.change, self.requests) = (None, Vec::new());
     }

@@ -23,16 +23,31 @@ use crate::action::{Action, Seat};
 use crate::job::{Inspection, Job, JobKind, Task};
 use crate::log::Slot;
 
+#[repr(C)] // A visit of a group prefetches only the first fields.
 pub(super) struct Group<S: StateMachine> {
+    pub(super) writing: Writing,
     pub(super) seat: Seat,
     pub(super) slot: Slot,
-    pub(super) phase: Phase<S>,
-    /// Its jobs and batches under way. A replica starts again, or its files go, only when there is none.
-    pub(super) pending: u32,
-    /// The serials of its snapshot files.
-    pub(super) files: Vec<u64>,
     /// Its part of the node's memory, and how much of that its loads have.
     pub(super) held: u64,
+    /// How much of it was no [entry](Replica::entry_bytes) in its last turn.
+    pub(super) held_otherwise: u64,
+    /// Its jobs under way.
+    pub(super) jobs: u32,
+    /// Its last turn has left nothing under way but commands, and no other event has come since: see `visit.rs`.
+    pub(super) is_steady: bool,
+    pub(super) is_ready: bool,
+    pub(super) is_leader: bool,
+    /// Its service waits for its next turn.
+    pub(super) is_followed: bool,
+    /// It is in the node's queue of delayed commit notices.
+    pub(super) has_delayed_notice: bool,
+    pub(super) inbox: Inbox,
+    pub(super) phase: Phase<S>,
+
+    // The replication of commands uses none of the following.
+    /// The serials of its snapshot files.
+    pub(super) files: Vec<u64>,
     pub(super) loading: u64,
     pub(super) reads: Reads,
     pub(super) moves: Moves,
@@ -56,22 +71,14 @@ pub(super) struct Group<S: StateMachine> {
     pub(super) founding: Option<Box<Founding>>,
     /// Its last restore has stopped it.
     pub(super) has_failed_restore: bool,
-    pub(super) writing: Writing,
-    /// Its service waits for its next turn.
-    pub(super) is_followed: bool,
-    pub(super) is_ready: bool,
-    /// It is in the node's queue of delayed commit notices.
-    pub(super) has_delayed_notice: bool,
-
-    pub(super) inbox: Inbox,
-    pub(super) is_leader: bool,
     pub(super) timer: Option<Instant>,
 }
 
+#[repr(C)] // A visit of a group prefetches only the first fields.
 pub(super) struct Running<S: StateMachine> {
-    pub(super) replica: Box<Replica<S>>,
     /// None while a job has it.
     pub(super) applier: Option<Box<Applier<S>>>,
+    pub(super) replica: Replica<S>,
     /// For feeds.
     pub(super) skipped: Skipped,
     /// For bounded reads, while the group has no service.
@@ -98,7 +105,7 @@ pub(super) struct Chunks {
 }
 
 impl<S: StateMachine> Running<S> {
-    pub(super) fn new(replica: Box<Replica<S>>, mut applier: Box<Applier<S>>) -> Running<S> {
+    pub(super) fn new(replica: Replica<S>, mut applier: Box<Applier<S>>) -> Running<S> {
         Running {
             has_store: applier.has_store(),
             scrubs_at: None,
@@ -112,6 +119,15 @@ impl<S: StateMachine> Running<S> {
             loads: Vec::new(),
             has_loaded: false,
         }
+    }
+
+    /// Whether nothing waits for the applier, for the disk or for a permit.
+    pub(super) fn is_idle(&self) -> bool {
+        self.inspections.is_empty()
+            && self.scrubs_at.is_none()
+            && self.chunks.is_none()
+            && self.loads.is_empty()
+            && !self.has_loaded
     }
 
     /// The next job for the state machine. The turn for a snapshot comes before the freeze, since an image may be a copy of the state.
@@ -148,12 +164,12 @@ impl<S: StateMachine> Running<S> {
 }
 
 impl<S: StateMachine> Group<S> {
-    pub(super) fn new(seat: Seat, slot: Slot, phase: Phase<S>) -> Group<S> {
+    pub(super) fn new(seat: Seat, writing: Writing, phase: Phase<S>) -> Group<S> {
         Group {
             seat,
-            slot,
+            slot: writing.stream.key,
             phase,
-            pending: 0,
+            jobs: 0,
             files: Vec::new(),
             held: 0,
             loading: 0,
@@ -162,7 +178,9 @@ impl<S: StateMachine> Group<S> {
             is_unheard: false,
             founding: None,
             has_delayed_notice: false,
-            writing: Writing::default(),
+            writing,
+            is_steady: false,
+            held_otherwise: 0,
             is_ready: false,
             is_leader: false,
             timer: None,
@@ -185,18 +203,41 @@ impl<S: StateMachine> Group<S> {
         if let Phase::Running(running) = &self.phase { Some(&running.replica) } else { None }
     }
 
-    /// The group gets a turn.
+    /// Whether a job or a batch of the group is under way. A replica starts again, or its files go, only when there is none.
+    pub(super) fn is_pending(&self) -> bool {
+        self.jobs > 0 || self.writing.batches > 0
+    }
+
+    /// The group gets a full turn.
     pub(super) fn touch(&mut self, node: &mut Node<S>) {
+        self.is_steady = false;
+        self.schedule(node);
+    }
+
+    /// The group gets a visit, or a full turn if it is not steady.
+    #[inline]
+    pub(super) fn schedule(&mut self, node: &mut Node<S>) {
         self.writing.is_undisturbed = false;
         if !mem::replace(&mut self.is_ready, true) {
-            node.push_ready(self.seat.group);
+            node.push_ready(self.writing.group);
+        }
+    }
+
+    /// As [`wake`](Group::wake), for an event that a visit is enough for.
+    #[inline]
+    pub(super) fn wake_for_visit(&mut self, node: &mut Node<S>) {
+        if self.is_steady && node.has_space() {
+            self.schedule(node);
+            self.catch_up_on_writes(node);
+        } else {
+            self.wake(node);
         }
     }
 
     /// The replica, for an event. It first learns who is present, and gets a turn afterwards. One that waits for its start goes first.
     pub(super) fn wake(&mut self, node: &mut Node<S>) -> Option<&mut Running<S>> {
         self.touch(node);
-        self.catch_up_on_writes();
+        self.catch_up_on_writes(node);
         if let Phase::Waiting { is_urgent } = &mut self.phase {
             *is_urgent = true;
         }
@@ -218,7 +259,7 @@ impl<S: StateMachine> Group<S> {
     }
 
     pub(super) fn hand_out(&mut self, node: &mut Node<S>, job: Job<S>) {
-        self.pending += 1;
+        self.jobs += 1;
         self.loading += job.0.bytes;
         match job.kind() {
             JobKind::Read => self.reads.note_begun(),
@@ -230,9 +271,11 @@ impl<S: StateMachine> Group<S> {
 
     /// Tells the node what the group adds to its sums.
     pub(super) fn count(&mut self, node: &mut Node<S>) {
-        let (held, leads) =
-            self.replica().map_or((0, false), |replica| (replica.held_bytes(), replica.raft().is_leader()));
-        node.memory.count(&mut self.held, held + self.loading + self.inbox.bytes);
+        let (held, entries, leads) = self.replica().map_or((0, 0, false), |replica| {
+            (replica.held_bytes(), replica.entry_bytes(), replica.raft().is_leader())
+        });
+        node.memory.count(&mut self.held, held + self.loading);
+        self.held_otherwise = self.held - entries;
         node.leaders =
             node.leaders + usize::from(leads) - usize::from(mem::replace(&mut self.is_leader, leads));
     }

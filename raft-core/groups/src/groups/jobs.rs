@@ -58,7 +58,7 @@ impl<S: StateMachine> Groups<S> {
             return node.tell(seat.group, Event::Removed);
         }
         let group = self.groups.get_mut(&seat.group).expect("a group stays until its jobs are done");
-        group.pending -= 1;
+        group.jobs -= 1;
         match kind {
             JobKind::Read => group.reads.note_ended(),
             JobKind::Apply => node.note_pace(group.applies_since, node.timeout()),
@@ -68,8 +68,12 @@ impl<S: StateMachine> Groups<S> {
             group.files.retain(|known| *known != serial);
             group.files.extend(is_created.then_some(serial));
         }
-        group.touch(node);
-        group.catch_up_on_writes();
+        if matches!(&done, Done::Worked(_, Some(worked)) if worked.has_only_applied()) {
+            group.schedule(node);
+        } else {
+            group.touch(node);
+        }
+        group.catch_up_on_writes(node);
         if kind == JobKind::Files && matches!(done, Done::Worked(..)) {
             group.handle_done(node, done);
             let reason = group.replica().and_then(Replica::stopped);
@@ -158,13 +162,13 @@ impl<S: StateMachine> Group<S> {
                 self.plan_first_campaign(node, &mut replica);
                 self.begin_founding(node, &mut replica);
                 self.moves.begin_search(now, node.timeout());
-                self.phase = Phase::Running(Running::new(replica, applier));
+                self.phase = Phase::Running(Running::new(*replica, applier));
                 if let Some(tapped) = &mut node.tapped {
                     tapped.extend(node.log.start(self.slot).map(|start| Tapped::Started(Box::new(start))));
                 }
                 node.tell(id, Event::Started(self.seat.member));
-                for envelope in core::mem::take(&mut self.inbox.envelopes) {
-                    self.handle_envelope(node, envelope);
+                for mut envelope in core::mem::take(&mut self.inbox.envelopes) {
+                    self.handle_envelope(node, &mut envelope);
                 }
             }
             (Phase::Starting, Done::StoreAhead) => {

@@ -17,11 +17,18 @@ use super::Groups;
 use super::group::{Group, Running};
 use super::inbox::Inbox;
 use super::node::Node;
+use super::writes::Writing;
 use crate::action::{Action, Event, GroupId, Seat, Tapped};
 use crate::error::GroupError;
+use crate::handle::Handle;
 use crate::job::{Start, Task};
 use crate::peers::Note;
 
+#[allow(
+    clippy::large_enum_variant,
+    reason = "a visit prefetches the group and its replica as one allocation"
+)]
+#[repr(u8)] // With the tag first, it is prefetched with the fields of its group.
 pub(super) enum Phase<S: StateMachine> {
     /// For its row to be durable, for the jobs of its last start, and for its turn.
     Waiting {
@@ -96,7 +103,8 @@ impl<S: StateMachine> Groups<S> {
             return Err(GroupError::Refused(Refused::Busy(Limit::DiskReserve)));
         }
         let slot = node.log.create(Identity { cluster: id, epoch: Epoch(0), member }, tag, founding);
-        let mut group = Group::new(seat, slot, Phase::Waiting { is_urgent: true });
+        let writing = Writing::new(Handle::of(&self.groups, id), node.log.handle(slot));
+        let mut group = Group::new(seat, writing, Phase::Waiting { is_urgent: true });
         group.inbox.note_request(node);
         group.await_row(node);
         node.memory.groups = self.groups.len() + 1;
@@ -136,7 +144,7 @@ impl<S: StateMachine> Groups<S> {
     /// [`GroupError::Unknown`].
     pub fn force_remove(&mut self, now: Instant, group: GroupId) -> Result<(), GroupError> {
         let (group, node) = self.find(now, group)?;
-        if !group.is_removed() || group.pending == 0 {
+        if !group.is_removed() || !group.is_pending() {
             group.halt(node, Phase::Removed);
             node.log.remove(group.slot);
             group.await_row(node);
@@ -201,9 +209,9 @@ impl<S: StateMachine> Group<S> {
     /// The turn of a replica that does not run.
     pub(super) fn go_on(&mut self, node: &mut Node<S>) {
         // A snapshot that was under way at its end has kept this turn, which never expires.
-        node.writing.end_if(self.seat.group, || self.pending == 0);
+        node.writing.end_if(self.seat.group, || !self.is_pending());
         match self.phase {
-            _ if self.pending > 0 => {}
+            _ if self.is_pending() => {}
             Phase::Waiting { is_urgent } if is_urgent || node.waking.take(node.now, self.seat.group) => {
                 let Some((disk, origin)) = self.plan_start(node) else {
                     return self.stop(node, StopReason::SoleVoterDamaged);
@@ -250,10 +258,10 @@ impl<S: StateMachine> Group<S> {
             node.peers.send_note_to_all(self.seat.group, self.seat.member.incarnation, Note::Leaderless);
         }
         self.entering.forget_requests();
-        (self.is_unheard, self.founding) = (false, None);
+        (self.is_unheard, self.is_steady, self.founding) = (false, false, None);
         self.inbox = Inbox::default();
         self.count(node);
-        if self.pending == 0 {
+        if !self.is_pending() {
             node.end_turns(self.seat.group);
         }
     }

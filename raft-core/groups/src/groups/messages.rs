@@ -1,75 +1,126 @@
 //! What arrives from other nodes, and what follows when one goes or comes.
 
-use core::mem;
+use alloc::vec::Vec;
 
 use raft_core::message::{Envelope, Forward, Message};
 use raft_core::replica::StateMachine;
 use raft_core::wire::WireError;
-use raft_core::{Entry, Epoch, Instant, Member, NodeId, Span};
+use raft_core::{Entry, Instant, Member, NodeId, Span};
 
 use super::Groups;
+use super::arrivals::Arrival;
 use super::group::Group;
 use super::node::Node;
+use super::visit::prefetch_next;
 use crate::action::{Action, Cue, Signal};
+use crate::handle::Handle;
+use crate::job::Guard;
 use crate::memory::Use;
-use crate::peers::{Arrival, Note};
+use crate::peers::{NodeNote, Note, unpack};
 use crate::transfers::Route;
 use crate::turns::Turns;
 
 /// A node that is cut off, or returns, sees the others go or come one by one within so many heartbeat intervals. Meanwhile it may have a
 /// majority without the leader, in each of its groups.
 const SETTLE_HEARTBEATS: u64 = 2;
+/// The messages that wait for the next poll may have this part of `memory_bytes_max`, beside that bound.
+const ARRIVALS_SHARE: u64 = 16;
 
 impl<S: StateMachine> Groups<S> {
     /// Processes an incoming datagram. The transport must have authenticated `from` as its sender.
     ///
     /// # Errors
     /// Fails if the datagram, or a message that it completes, is invalid. The invalid data has been discarded, so count
-    /// the error and continue.
+    /// the error and continue. A Raft message is decoded only when the actions are polled, so an invalid one makes the
+    /// next call for the same sender fail.
     pub fn handle_datagram(&mut self, now: Instant, from: NodeId, datagram: &[u8]) -> Result<(), WireError> {
         let now = self.node.advance(now);
         if self.node.has_failed {
             return Ok(());
         }
-        let mut arrivals = mem::take(&mut self.node.arrivals);
-        let result = self.node.peers.handle_datagram(now, from, datagram, &mut arrivals);
+        let (arrivals, groups, mut notes) = (&mut self.arrivals, &self.groups, Vec::new());
+        let earlier = arrivals.len();
+        let result = self.node.peers.handle_datagram(now, from, datagram, &mut |bundle| {
+            let offset = arrivals.keep(bundle);
+            unpack(bundle, &mut notes, |group, place| {
+                arrivals.push(from, Handle::of(groups, group), offset + place.start..offset + place.end)
+            })
+        });
         self.review_presence();
-        let node = &mut self.node;
-        if !node.peers.present.contains(&from) {
-            arrivals.clear();
+        if !self.node.peers.present.contains(&from) {
+            self.arrivals.truncate(earlier);
+            return result;
         }
-        for arrival in arrivals.drain(..) {
-            match arrival {
-                Arrival::Envelope(envelope) => match self.groups.get_mut(&envelope.cluster) {
-                    Some(group) if group.seat.member == envelope.to => group.handle_envelope(node, envelope),
-                    Some(_) | None => {
-                        node.peers.send_note(from, envelope.cluster, envelope.to.incarnation, Note::Missing)
-                    }
-                },
-                Arrival::Note(id, incarnation, note) => {
-                    if let Some(group) = self.groups.get_mut(&id) {
-                        group.handle_note(node, Member { id: from, incarnation }, note);
-                    }
+        notes.into_iter().for_each(|note| self.handle_note(from, note));
+        // A host that does not poll must not fill the memory. Each group bounds what it takes.
+        if self.arrivals.len() > 0
+            && self.arrivals.bytes() > self.node.options.memory_bytes_max / ARRIVALS_SHARE
+        {
+            while let Some(arrival) = self.arrivals.pop() {
+                self.deliver(&arrival).into_iter().for_each(|(group, node)| group.touch(node));
+            }
+        }
+        result
+    }
+
+    fn handle_note(&mut self, from: NodeId, note: NodeNote) {
+        let node = &mut self.node;
+        match note {
+            NodeNote::Replica(id, incarnation, note) => {
+                if let Some(group) = self.groups.get_mut(&id) {
+                    group.handle_note(node, Member { id: from, incarnation }, note);
                 }
-                Arrival::Survey(id, number) => {
-                    let report = self.groups.get_mut(&id).and_then(|group| group.answer_survey(node));
-                    node.peers.send_report(from, id, number, report.as_ref());
+            }
+            NodeNote::Survey(id, number) => {
+                let report = self.groups.get_mut(&id).and_then(|group| group.answer_survey(node));
+                node.peers.send_report(from, id, number, report.as_ref());
+            }
+            NodeNote::Report(id, number, report) => {
+                if let Some(group) = self.groups.get_mut(&id) {
+                    group.handle_report(from, number, report.map(|report| *report));
                 }
-                Arrival::Report(id, number, report) => {
-                    if let Some(group) = self.groups.get_mut(&id) {
-                        group.handle_report(from, number, report.map(|report| *report));
-                    }
-                }
-                Arrival::Service(id, [incarnation, to], note) => {
-                    if self.groups.get(&id).is_some_and(|group| group.seat.member.incarnation == to) {
-                        let cue = Cue::Note(Member { id: from, incarnation }, note);
-                        node.out.push_back(Action::Service(id, Signal(cue)));
-                    }
+            }
+            NodeNote::Service(id, [incarnation, to], note) => {
+                if self.groups.get(&id).is_some_and(|group| group.seat.member.incarnation == to) {
+                    let cue = Cue::Note(Member { id: from, incarnation }, note);
+                    node.out.push_back(Action::Service(id, Signal(cue)));
                 }
             }
         }
-        node.arrivals = arrivals;
-        result
+    }
+
+    /// Delivers the next message, and visits its group. Returns false if no message is left.
+    #[inline]
+    pub(super) fn visit_next(&mut self, guard: &mut Guard<'_>) -> bool {
+        let Some(arrival) = self.arrivals.pop() else { return false };
+        prefetch_next(&self.groups, |position| self.arrivals.group_at(position));
+        let is_continued = self.arrivals.group_at(0) == Some(arrival.group);
+        let Some((group, node)) = self.deliver(&arrival) else { return true };
+        // Other messages are often about the same thing, such as forwarded commands. So their turn waits for the rest of the round.
+        if !group.is_steady || group.is_ready || is_continued {
+            node.begin_streak(None);
+            group.schedule(node);
+        } else {
+            node.begin_streak(Some(arrival.group.key));
+            if !group.visit(node, guard) {
+                group.touch(node);
+            }
+        }
+        true
+    }
+
+    /// Gives a message to its group, and returns that.
+    #[inline]
+    fn deliver(&mut self, arrival: &Arrival) -> Option<(&mut Group<S>, &mut Node<S>)> {
+        let (node, decoded) = (&mut self.node, self.arrivals.decode(arrival));
+        let envelope = decoded.map_err(|error| node.peers.note_error(arrival.from, error)).ok()?;
+        let Some(group) = arrival.group.get_mut(&mut self.groups).filter(|it| it.seat.member == envelope.to)
+        else {
+            node.peers.send_note(arrival.from, envelope.cluster, envelope.to.incarnation, Note::Missing);
+            return None;
+        };
+        group.handle_envelope(node, envelope);
+        Some((group, node))
     }
 
     /// Groups that are awake learn of a change at once. Quiet ones learn of it at their next event, or, if it concerns them once it has
@@ -99,25 +150,37 @@ impl<S: StateMachine> Groups<S> {
 }
 
 impl<S: StateMachine> Group<S> {
-    pub(super) fn handle_envelope(&mut self, node: &mut Node<S>, envelope: Envelope) {
-        if let Message::Forward(_) = envelope.message {
-            self.reads.note_command();
+    /// A visit or a turn must follow.
+    #[allow(clippy::wildcard_enum_match_arm, reason = "all others need a full turn")]
+    #[inline]
+    pub(super) fn handle_envelope(&mut self, node: &mut Node<S>, envelope: &mut Envelope) {
+        self.writing.is_undisturbed = false;
+        match envelope.message {
+            Message::Append(_)
+            | Message::AppendAcknowledgement(_)
+            | Message::Heartbeat(_)
+            | Message::HeartbeatAnswer(_) => {}
+            Message::Forward(_) => {
+                self.reads.note_command();
+                self.is_steady = false;
+            }
+            _ => self.is_steady = false,
         }
-        let before = self.held;
-        if self.replica().is_none() {
+        let Some(replica) = self.replica() else {
             self.wake(node);
-            self.handle_before_start(envelope);
-        } else if envelope.epoch > Epoch(0) && node.log.adopt_epoch(self.slot, envelope.epoch) {
+            return self.handle_before_start(envelope);
+        };
+        if envelope.epoch > replica.raft().identity().epoch && node.log.adopt_epoch(self.slot, envelope.epoch)
+        {
             self.restart(node, true);
-        } else if self.has_room(node, &envelope) {
-            self.inbox.bytes += self.held - before;
-            self.inbox.envelopes.push(envelope);
-            self.touch(node);
+        } else if self.has_room(node, envelope) {
+            self.take_message(node, envelope);
         }
     }
 
     /// A message without room is lost, and its sender repeats it.
     #[allow(clippy::wildcard_enum_match_arm, reason = "all others are short")]
+    #[inline]
     fn has_room(&mut self, node: &mut Node<S>, envelope: &Envelope) -> bool {
         let (now, group) = (node.now, self.seat.group);
         let may_log = |bytes| self.may_append(node) && node.log.has_space_for(|| bytes);

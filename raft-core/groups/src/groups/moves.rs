@@ -61,6 +61,10 @@ impl Moves {
         self.search.is_some()
     }
 
+    pub(super) fn is_settled(&self) -> bool {
+        self.search.is_none() && self.missing.is_empty()
+    }
+
     pub(super) fn begin_search(&mut self, now: Instant, timeout: Span) {
         let wait = Span(SEARCH_TIMEOUTS[0] * timeout.0);
         self.search = Some((now.plus(wait), wait));

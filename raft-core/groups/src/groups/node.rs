@@ -5,8 +5,9 @@ use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-use raft_core::message::Envelope;
+use raft_core::message::{Envelope, Message};
 use raft_core::replica::{Replica, ReplicaConfig, StateMachine};
+use raft_core::shared::EntryRange;
 use raft_core::{Config, FeatureLevel, Instant, Member, NodeId, Raft, Span};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
@@ -16,10 +17,11 @@ use super::space::Space;
 use super::writes::Writes;
 use crate::action::{Action, Event, GroupId, Tapped};
 use crate::error::GroupError;
+use crate::handle::Handle;
 use crate::log::Log;
 use crate::memory::Memory;
 use crate::options::Options;
-use crate::peers::{Arrival, Peers};
+use crate::peers::Peers;
 use crate::transfers::{Route, Transfers};
 use crate::turns::Turns;
 
@@ -52,12 +54,12 @@ pub(super) struct Node<S: StateMachine> {
     pub(super) log: Log,
     pub(super) writes: Writes,
     pub(super) peers: Peers,
-    /// Empty between two calls.
-    pub(super) arrivals: Vec<Arrival>,
     pub(super) memory: Memory,
     pub(super) space: Space,
     /// The groups that may have something to do.
-    ready: VecDeque<GroupId>,
+    pub(super) ready: VecDeque<Handle<GroupId>>,
+    /// The group of the last turn, if it has something to do again. It goes first, while it is in the processor's cache.
+    pub(super) follow_up: Option<Handle<GroupId>>,
     /// The group of the last turn, and how often in a row it has gone first again.
     streak: (Option<GroupId>, u8),
     timers: BinaryHeap<Reverse<(Instant, GroupId)>>,
@@ -103,10 +105,10 @@ impl<S: StateMachine> Node<S> {
             log,
             writes: Writes::default(),
             peers: Peers::new(&options),
-            arrivals: Vec::new(),
             memory: Memory { bytes_max: options.memory_bytes_max, bytes: 0, groups: 0 },
             space: Space::default(),
             ready: VecDeque::new(),
+            follow_up: None,
             streak: (None, 0),
             timers: BinaryHeap::new(),
             notices: Notices::default(),
@@ -162,6 +164,20 @@ impl<S: StateMachine> Node<S> {
         self.tap(|| Tapped::Sent(envelope.clone()));
     }
 
+    /// Sends an append with these entries in place of its own.
+    #[inline]
+    pub(super) fn send_append<'a>(&mut self, envelope: &Envelope, entries: impl EntryRange<'a>) {
+        self.tap(|| {
+            let mut whole = envelope.clone();
+            if let Message::Append(append) = &mut whole.message {
+                append.entries = entries.clone().cloned().collect();
+            }
+            Tapped::Sent(whole)
+        });
+        self.peers.send_append(envelope, entries);
+    }
+
+    #[inline]
     pub(super) fn tap(&mut self, what: impl FnOnce() -> Tapped) {
         if let Some(tapped) = &mut self.tapped {
             tapped.push(what());
@@ -190,24 +206,27 @@ impl<S: StateMachine> Node<S> {
         self.timers.pop().map(|Reverse(timer)| timer)
     }
 
-    /// The group of the last turn goes first, while it is in the processor's cache.
-    pub(super) fn push_ready(&mut self, group: GroupId) {
-        if self.streak.0 == Some(group) && self.streak.1 < STREAK_MAX {
+    #[inline]
+    pub(super) fn push_ready(&mut self, group: Handle<GroupId>) {
+        if self.streak.0 == Some(group.key) && self.streak.1 < STREAK_MAX && !self.has_follow_up() {
             self.streak.1 += 1;
-            self.ready.push_front(group);
+            self.follow_up = Some(group);
         } else {
             self.ready.push_back(group);
         }
     }
 
-    /// Groups with an event go before those that have waited for a turn.
-    pub(super) fn poll_ready(&mut self) -> Option<GroupId> {
-        let now = self.now;
-        let next = self.ready.pop_front().or_else(|| self.turns().find_map(|turns| turns.poll(now)));
-        if next != self.streak.0 {
-            self.streak = (next, 0);
+    #[inline]
+    pub(super) fn has_follow_up(&self) -> bool {
+        self.follow_up.is_some()
+    }
+
+    /// A turn or a visit of this group begins.
+    #[inline]
+    pub(super) fn begin_streak(&mut self, group: Option<GroupId>) {
+        if group != self.streak.0 {
+            self.streak = (group, 0);
         }
-        next
     }
 
     pub(super) fn turns(&mut self) -> impl Iterator<Item = &mut Turns> {

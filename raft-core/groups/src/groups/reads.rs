@@ -30,6 +30,10 @@ impl Reads {
         self.under_way += 1;
     }
 
+    pub(super) fn is_idle(&self) -> bool {
+        self.under_way == 0
+    }
+
     pub(super) fn note_command(&mut self) {
         self.has_command = self.under_way > 0;
     }

@@ -14,13 +14,16 @@ use raft_core::shared::read_shared_state;
 use raft_core::{Instant, Member, NodeId};
 
 use super::Groups;
+use super::arrivals::Arrivals;
 use super::group::Group;
 use super::lifecycle::Phase;
 use super::node::Node;
 use super::upkeep::Upkeep;
+use super::writes::Writing;
 use crate::Map;
 use crate::action::{Event, GroupId, Seat};
 use crate::error::{GroupError, OpenError};
+use crate::handle::Handle;
 use crate::log::{Cursor, FilesOf, Log, Recovered};
 use crate::options::Options;
 
@@ -140,7 +143,8 @@ impl Recovery {
         for (slot, identity, tag, is_removed) in log.rows() {
             let seat = Seat { group: identity.cluster, member: identity.member, tag };
             let phase = if is_removed { Phase::Removed } else { Phase::Waiting { is_urgent: false } };
-            let mut group = Group::new(seat, slot, phase);
+            let writing = Writing::new(Handle::of(&groups, seat.group), log.handle(slot));
+            let mut group = Group::new(seat, writing, phase);
             (group.is_from_disk, group.is_unheard) = (true, true);
             while let Some((_, serial)) = snapshots.next_if(|(of, _)| *of == slot) {
                 group.files.push(serial);
@@ -158,6 +162,6 @@ impl Recovery {
                 node.tell(group.seat.group, Event::Damaged(what.clone()));
             }
         }
-        Groups { groups, upkeep: Upkeep::new(now, &node.options), node }
+        Groups { groups, arrivals: Arrivals::default(), upkeep: Upkeep::new(now, &node.options), node }
     }
 }

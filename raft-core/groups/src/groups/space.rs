@@ -72,6 +72,12 @@ impl<S: StateMachine> Node<S> {
         self.space.is_low || self.log.is_disk_full()
     }
 
+    /// Whether no disk is low, and the log is not too long.
+    #[inline]
+    pub(super) fn has_space(&self) -> bool {
+        !self.is_disk_low() && !self.peers.has_low_disk && !self.space.is_log_long
+    }
+
     /// Call it after each batch.
     pub(super) fn review_log_length(&mut self) {
         self.space.is_log_long = self.log.live_bytes() / 2 > self.options.log_bytes_max;

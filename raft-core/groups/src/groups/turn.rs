@@ -1,16 +1,16 @@
-//! One turn of a replica: it takes its events, its actions are performed, and the node notes what it needs next.
+//! The full turn of a replica: it takes its tick, all its actions are performed, and the node notes what it needs next.
 
 use alloc::boxed::Box;
 use core::mem;
 
 use raft_core::message::Message;
-use raft_core::replica::StopReason;
 use raft_core::replica::{ActionOf, Replica, ReplicaAction, StateMachine};
 use raft_core::{Span, Wanted};
 
 use super::group::Group;
+use super::lifecycle::Phase;
 use super::node::Node;
-use crate::action::{Action, Cue, Event, Signal};
+use crate::action::{Action, Event};
 use crate::job::{Guard, Task};
 use crate::memory::Use;
 
@@ -18,24 +18,35 @@ use crate::memory::Use;
 const TURN_ACTIONS_MAX: usize = 64;
 
 impl<S: StateMachine> Group<S> {
+    /// The turn of a group that was ready. A steady one needs only a visit.
+    #[inline]
     pub(super) fn take_turn(&mut self, node: &mut Node<S>, guard: &mut Guard<'_>) {
         (self.is_ready, self.writing.is_undisturbed) = (false, false);
-        self.catch_up_on_writes();
+        self.catch_up_on_writes(node);
+        if !self.visit(node, guard) {
+            self.take_full_turn(node, guard);
+        }
+    }
+
+    #[inline(never)]
+    fn take_full_turn(&mut self, node: &mut Node<S>, guard: &mut Guard<'_>) {
+        self.is_steady = false;
         let Some(running) = self.phase.running() else { return self.go_on(node) };
         // A returning node may see a majority before it sees the leader. Local work, such as scrubbing, must not wake a group then.
         let stays_asleep = node.presence_settles.is_some()
             && running.replica.raft().is_quiet()
-            && self.inbox.envelopes.is_empty()
             && !node.waking.is_held_by(self.seat.group);
         if !stays_asleep {
             self.moves.pass_presence(node, &mut running.replica);
         }
         node.pass_disk_state(&mut running.replica, &mut self.refuses_commands);
-        self.take_events(node);
+        self.take_tick(node);
         self.answer_requests(node);
         self.leave_low_disk(node);
         self.raise_feature_level(node);
+        let mut may_apply = true;
         for _ in 0..TURN_ACTIONS_MAX {
+            self.drain(node, guard, &mut may_apply);
             match self.phase.running().and_then(|running| running.replica.poll_action()) {
                 // The most frequent action is large, and is not moved.
                 Some(ReplicaAction::Send(ref envelope))
@@ -44,31 +55,15 @@ impl<S: StateMachine> Group<S> {
                     node.send(envelope)
                 }
                 Some(action) => self.perform(node, action),
-                None if self.apply_in_place(node, guard) => {}
+                None if may_apply && self.can_apply_backlog() => {}
                 None => return self.end_turn(node),
             }
         }
         self.touch(node);
     }
 
-    /// Applies a few committed entries without a job, if the host allows that. Returns whether it has.
-    fn apply_in_place(&mut self, node: &mut Node<S>, guard: &mut Guard<'_>) -> bool {
-        let Some(running) = self.phase.running().filter(|running| running.replica.can_apply_in_place())
-        else {
-            return false;
-        };
-        let (replica, Some(applier)) = (&mut running.replica, &mut running.applier) else { return false };
-        let mut has_applied = false;
-        let guarded = guard(self.seat.group, &mut || {
-            let log_start = replica.raft().status().log_start;
-            replica.apply_in_place(applier, &mut |index| running.skipped.push(index, log_start));
-            has_applied = true;
-        });
-        if let Err(what) = guarded {
-            self.stop(node, StopReason::Failed(what));
-            return false;
-        }
-        has_applied
+    fn can_apply_backlog(&self) -> bool {
+        matches!(&self.phase, Phase::Running(running) if running.applier.is_some() && running.replica.can_apply_backlog())
     }
 
     pub(super) fn perform(&mut self, node: &mut Node<S>, action: ActionOf<S>) {
@@ -126,23 +121,42 @@ impl<S: StateMachine> Group<S> {
             return self.handle_stop(node, reason);
         }
         // The job comes first, because beginning a snapshot changes which permits the group still needs.
-        if let Some(job) =
-            running.poll_job((self.seat, self.slot), |replica| node.take_turn_to_write(replica))
-        {
-            self.hand_out(node, job);
-        }
+        self.begin_work(node);
         self.send_chunks(node);
         self.trim_memory(node);
         self.release_permits(node);
-        self.queue_writes(node);
         self.arm_timer(node);
-        self.delay_notices(node);
         // Loads take the memory that is left, so the group is counted before them.
         self.count(node);
+        self.end_visit(node);
         self.begin_loads(node);
-        if mem::take(&mut self.is_followed) {
-            node.out.push_back(Action::Service(self.seat.group, Signal(Cue::Turn)));
+        self.is_steady = !self.is_ready && self.finds_steady(node);
+    }
+
+    /// Hands out the next job for the state machine, if there is one.
+    pub(super) fn begin_work(&mut self, node: &mut Node<S>) {
+        let (of, Some(running)) = ((self.seat, self.slot), self.phase.running()) else { return };
+        if let Some(job) = running.poll_job(of, |replica| node.take_turn_to_write(replica)) {
+            self.hand_out(node, job);
         }
+    }
+
+    /// Whether the steps that only a full turn has would do nothing after the frequent events, and a timer brings the next such turn.
+    fn finds_steady(&self, node: &Node<S>) -> bool {
+        let Phase::Running(running) = &self.phase else { return false };
+        let (id, replica) = (self.seat.group, &running.replica);
+        let has_level =
+            node.feature_level.is_none_or(|level| replica.raft().configuration().feature_level >= level);
+        replica.is_steady()
+            && self.timer.is_some()
+            && !self.inbox.is_tick_due
+            && !self.refuses_commands
+            && has_level
+            && running.is_idle()
+            && self.reads.is_idle()
+            && self.moves.is_settled()
+            && self.entering.is_idle(node.now)
+            && !node.waking.is_held_by(id)
     }
 
     /// Sends the pieces of its snapshot that were read, and reads the next ones, if it is this group's turn to send.
@@ -170,7 +184,6 @@ impl<S: StateMachine> Group<S> {
         }
         if replica.raft().is_quiet() {
             node.log.shrink_to_fit(self.slot);
-            self.inbox.envelopes.shrink_to_fit();
         }
     }
 
@@ -201,7 +214,7 @@ impl<S: StateMachine> Group<S> {
     }
 
     /// Reviews the open moves, and sets the timer for them and for the replica.
-    fn arm_timer(&mut self, node: &mut Node<S>) {
+    pub(super) fn arm_timer(&mut self, node: &mut Node<S>) {
         let Some(replica) = self.phase.running().map(|running| &running.replica) else { return };
         let raft = replica.raft();
         self.entering.review_call(node, raft);

@@ -1,7 +1,7 @@
 //! Group commit: the writes of all groups that came during one batch share the next one.
 //!
-//! With thousands of groups, most of the cost of a turn is loading its replica into the processor's cache. So the usual write takes no
-//! turn of its own: it is staged in the turn that made it, and when it is durable, the node only sends the acknowledgement that the core
+//! With thousands of groups, most of the cost of a visit is loading its replica into the processor's cache. So the usual write takes no
+//! visit of its own: it is staged in the visit that made it, and when it is durable, the node only sends the acknowledgement that the core
 //! has prepared. The replica learns of the sync with its next event.
 
 use alloc::collections::VecDeque;
@@ -9,21 +9,27 @@ use alloc::vec::Vec;
 use core::mem;
 
 use raft_core::replica::StateMachine;
-use raft_core::shared::AfterSync;
-use raft_core::{Entry, Instant, Span};
+use raft_core::shared::{AfterSync, EntryRange, PlainWrite, prefetch};
+use raft_core::{Durable, Entry, Instant, Span};
 
 use super::Groups;
 use super::group::Group;
 use super::node::Node;
+use super::visit::prefetch_next;
 use crate::action::{Action, GroupId};
+use crate::handle::Handle;
+use crate::log::Slot;
 use crate::memory::Use;
+
+/// The end of a batch prefetches the group that comes so many places later.
+const PREFETCH_AHEAD: usize = 8;
 
 #[derive(Default)]
 pub(super) struct Writes {
     /// The groups with writes that are not staged. One that has more than its share goes to the end again.
-    line: VecDeque<GroupId>,
+    line: VecDeque<Handle<GroupId>>,
     /// The groups whose entries do not fit on the disk.
-    postponed: Vec<GroupId>,
+    postponed: Vec<Handle<GroupId>>,
     /// The groups that wait for the next batch, and for the batch under way.
     next: Vec<Waiter>,
     under_way: Vec<Waiter>,
@@ -36,27 +42,39 @@ pub(super) struct Writes {
 
 /// A group that waits for a batch.
 struct Waiter {
-    group: GroupId,
+    group: Handle<GroupId>,
     /// The bytes of its entries in the batch.
     bytes: u64,
-    /// The batch has nothing of this group but commands.
+    /// The batch has nothing of this group but entries and a hard state.
     is_plain: bool,
+    /// The proof of its last write that has bypassed the replica's queue.
+    bypassed: Option<Durable>,
     /// The snapshots that the batch outdates.
     outdated: Vec<u64>,
-    /// As of the group's last turn.
+    /// As of the group's last visit.
     after_sync: AfterSync,
 }
 
 /// Where the writes of one replica are.
-#[derive(Default)]
 pub(super) struct Writing {
+    pub(super) group: Handle<GroupId>,
+    pub(super) stream: Handle<Slot>,
+    /// How many waiters it has, in the batch under way and in the next one.
+    pub(super) batches: u32,
     is_in_line: bool,
     /// The number of the batch that has its last writes, and its position among the waiters of that batch.
     place: Option<(u64, u32)>,
-    /// The replica has had no event since its waiter got `after_sync`.
+    /// The replica has had no event since that waiter got `after_sync`.
     pub(super) is_undisturbed: bool,
-    /// Its batch ended at this time, and the replica has not been told.
-    ended: Option<Instant>,
+    /// A batch has ended, and the replica has not been told.
+    synced: Option<Synced>,
+}
+
+/// The arguments of [`Replica::handle_synced`](raft_core::replica::Replica::handle_synced).
+struct Synced {
+    at: Instant,
+    bypassed: Option<Durable>,
+    is_answered: bool,
 }
 
 impl Writes {
@@ -64,19 +82,73 @@ impl Writes {
         self.line.extend(self.postponed.drain(..));
     }
 
-    fn push(&mut self, group: GroupId, is_plain: bool) {
-        self.next.push(Waiter {
-            group,
-            bytes: 0,
-            is_plain,
-            outdated: Vec::new(),
-            after_sync: AfterSync::Unknown,
-        });
-    }
-
+    #[inline]
     fn waiter(&mut self, (batch, position): (u64, u32)) -> &mut Waiter {
         let waiters = if batch == self.batches { &mut self.next } else { &mut self.under_way };
         &mut waiters[position as usize]
+    }
+}
+
+impl Writing {
+    pub(super) fn new(group: Handle<GroupId>, stream: Handle<Slot>) -> Writing {
+        Writing {
+            group,
+            stream,
+            batches: 0,
+            is_in_line: false,
+            place: None,
+            is_undisturbed: false,
+            synced: None,
+        }
+    }
+
+    /// Whether the next batch takes more commands of the group now. Otherwise they wait in line.
+    #[inline]
+    pub(super) fn may_stage<S: StateMachine>(&self, node: &mut Node<S>) -> bool {
+        let (bytes_max, writes) = (node.options.batch_bytes_max, &mut node.writes);
+        // The groups in line get at least half of the batch.
+        let room = if writes.line.is_empty() { bytes_max } else { bytes_max / 2 };
+        (node.log.batch_bytes() as u64) < room
+            && !node.log.is_disk_full()
+            && self
+                .place
+                .is_none_or(|place| place.0 != writes.batches || writes.waiter(place).bytes < bytes_max / 4)
+    }
+
+    #[inline]
+    pub(super) fn stage_plain<'a, S: StateMachine>(
+        &mut self,
+        node: &mut Node<S>,
+        write: PlainWrite<'_>,
+        entries: impl EntryRange<'a>,
+    ) {
+        let waiter = self.join_next_batch(&mut node.writes);
+        (waiter.bytes, waiter.bypassed) = (waiter.bytes + write.bytes, Some(write.durable));
+        node.log.stage_runs(self.stream, write.previous, entries);
+        node.log.stage_knowledge(self.stream, write.knowledge);
+    }
+
+    #[inline]
+    fn join_next_batch<'a>(&mut self, writes: &'a mut Writes) -> &'a mut Waiter {
+        let place = self.place.filter(|place| place.0 == writes.batches).unwrap_or_else(|| {
+            self.add_waiter(writes, true);
+            (writes.batches, writes.next.len() as u32 - 1)
+        });
+        writes.waiter(*self.place.insert(place))
+    }
+
+    #[inline]
+    fn add_waiter(&mut self, writes: &mut Writes, is_plain: bool) {
+        self.batches += 1;
+        let (group, after_sync) = (self.group, AfterSync::Unknown);
+        writes.next.push(Waiter {
+            group,
+            bytes: 0,
+            is_plain,
+            bypassed: None,
+            outdated: Vec::new(),
+            after_sync,
+        });
     }
 }
 
@@ -87,16 +159,17 @@ impl<S: StateMachine> Groups<S> {
             return None;
         }
         while node.log.has_room()
-            && let Some(id) = node.writes.line.pop_front()
+            && let Some(handle) = node.writes.line.pop_front()
         {
-            let Some(group) = self.groups.get_mut(&id) else { continue };
+            prefetch_next(&self.groups, |position| node.writes.line.get(position).copied());
+            let Some(group) = handle.get_mut(&mut self.groups) else { continue };
             if node
                 .log
                 .has_space_for(|| group.replica().map_or(0, |replica| replica.raft().memory().unsynced))
             {
                 group.stage(node);
             } else {
-                node.writes.postponed.push(id);
+                node.writes.postponed.push(handle);
             }
         }
         let Some(batch) = node.log.poll_batch() else {
@@ -127,26 +200,15 @@ impl<S: StateMachine> Groups<S> {
         // Under memory pressure, each replica must evict its durable entries at once.
         let may_defer = node.memory.common(Use::Cache) > 0;
         let mut waiters = mem::take(&mut node.writes.under_way);
-        for Waiter { group, outdated, after_sync, .. } in waiters.drain(..) {
-            let group = self.groups.get_mut(&group).expect("a group stays until its batch is done");
-            group.pending -= 1;
-            group.writing.place = None;
-            match after_sync {
-                AfterSync::Nothing | AfterSync::Send(_) if may_defer && group.writing.is_undisturbed => {
-                    group.writing.ended = Some(node.now);
-                    if let AfterSync::Send(acknowledgement) = &after_sync {
-                        node.send(acknowledgement);
-                    }
-                }
-                AfterSync::Nothing | AfterSync::Send(_) | AfterSync::Unknown => {
-                    group.touch(node);
-                    if let Some(running) = group.phase.running() {
-                        group.inbox.is_batch_done = true;
-                        outdated.into_iter().for_each(|serial| running.replica.remove_snapshot(serial));
-                    }
-                }
-            }
+        for (position, waiter) in waiters.iter().enumerate() {
+            let later =
+                waiters.get(position + PREFETCH_AHEAD).and_then(|later| later.group.guess(&self.groups));
+            later.into_iter().for_each(|group| prefetch(&group.writing));
+            let group =
+                waiter.group.get_mut(&mut self.groups).expect("a group stays until its batch is done");
+            group.handle_batch_done(node, waiter, may_defer);
         }
+        waiters.clear();
         node.writes.under_way = waiters;
     }
 
@@ -156,6 +218,7 @@ impl<S: StateMachine> Groups<S> {
         if node.now.since(node.writes.began) > node.timeout() {
             node.writes.next.shrink_to_fit();
             node.writes.under_way.shrink_to_fit();
+            self.arrivals.shrink_to_fit();
             node.log.shrink_staged();
             node.log.remove_spare_files();
         }
@@ -174,15 +237,51 @@ impl<S: StateMachine> Groups<S> {
 impl<S: StateMachine> Group<S> {
     /// The log has changed the row of a replica that does not run.
     pub(super) fn await_row(&mut self, node: &mut Node<S>) {
-        self.pending += 1;
-        node.writes.push(self.seat.group, false);
+        self.writing.add_waiter(&mut node.writes, false);
     }
 
-    /// Tells the replica of a batch that has ended without a turn. Call it before any other event.
     #[inline]
-    pub(super) fn catch_up_on_writes(&mut self) {
-        if let (Some(ended), Some(running)) = (self.writing.ended.take(), self.phase.running()) {
-            running.replica.handle_earlier_batch_done(ended);
+    fn handle_batch_done(&mut self, node: &mut Node<S>, waiter: &Waiter, may_defer: bool) {
+        let writing = &mut self.writing;
+        writing.batches -= 1;
+        // A prediction is for the sync of all writes, and the next batch may have more of them.
+        let has_all = writing.place.take_if(|(batch, _)| *batch != node.writes.batches).is_some();
+        let is_answered = has_all
+            && may_defer
+            && writing.is_undisturbed
+            && !matches!(waiter.after_sync, AfterSync::Unknown);
+        let synced = Synced { at: node.now, bypassed: waiter.bypassed, is_answered };
+        if is_answered {
+            writing.synced = Some(synced);
+            if let AfterSync::Send(acknowledgement) = &waiter.after_sync {
+                node.send(acknowledgement);
+            }
+            return;
+        }
+        if waiter.is_plain {
+            self.schedule(node)
+        } else {
+            self.touch(node)
+        }
+        if let Some(running) = self.phase.running() {
+            self.writing.synced = Some(synced);
+            waiter.outdated.iter().for_each(|serial| running.replica.remove_snapshot(*serial));
+        }
+    }
+
+    /// Tells the replica of a batch that has ended. Call it before any other event.
+    #[inline]
+    pub(super) fn catch_up_on_writes(&mut self, node: &Node<S>) {
+        let (Some(synced), Some(running)) = (self.writing.synced.take(), self.phase.running()) else {
+            return;
+        };
+        running.replica.handle_synced(synced.at, synced.bypassed, synced.is_answered);
+        // The room for replication is only lent: a stuck state machine would keep these entries for ever. It gets them by loads.
+        if !synced.is_answered
+            && node.memory.common(Use::Forward) == 0
+            && node.memory.room(Use::Forward, self.held) == 0
+        {
+            running.replica.shrink_to_fit();
         }
     }
 
@@ -191,15 +290,15 @@ impl<S: StateMachine> Group<S> {
         if self.writing.place.take().is_some_and(|(batch, _)| batch == node.writes.batches) {
             node.log.unstage(self.slot);
         }
-        (self.writing.is_undisturbed, self.writing.ended) = (false, None);
+        (self.writing.is_undisturbed, self.writing.synced) = (false, None);
     }
 
-    /// At the end of a turn: stages the replica's commands now, or else puts it in line. Then notes what it does after the sync.
+    /// Call it when the replica has no output left. Puts it in line if it has queued writes, and notes what it does after the sync.
+    #[inline]
     pub(super) fn queue_writes(&mut self, node: &mut Node<S>) {
-        self.stage_commands(node);
         let Some(replica) = self.phase.running().map(|running| &running.replica) else { return };
         if replica.has_write() && !mem::replace(&mut self.writing.is_in_line, true) {
-            node.writes.line.push_back(self.seat.group);
+            node.writes.line.push_back(self.writing.group);
         }
         if let Some(waiter) =
             self.writing.place.map(|place| node.writes.waiter(place)).filter(|it| it.is_plain)
@@ -208,56 +307,31 @@ impl<S: StateMachine> Group<S> {
         }
     }
 
-    fn stage_commands(&mut self, node: &mut Node<S>) {
-        let bytes_max = node.options.batch_bytes_max;
-        // The groups in line get at least half of the batch.
-        let room = if node.writes.line.is_empty() { bytes_max } else { bytes_max / 2 };
-        while let Some(previous) = self.replica().and_then(|replica| replica.next_append_follows())
-            && (node.log.batch_bytes() as u64) < room
-            && !node.log.is_disk_full()
-            // The end of a batch ends all writes that the replica has handed out, so it can't be in two batches.
-            && self.writing.place.is_none_or(|place| place.0 == node.writes.batches && node.writes.waiter(place).bytes < bytes_max / 4)
-        {
-            let place = self.join_next_batch(node);
-            let Some(running) = self.phase.running() else { return };
-            let Some(taken) = running.replica.take_write(true) else { return };
-            node.writes.waiter(place).bytes += taken.write.append.iter().map(Entry::size).sum::<u64>();
-            node.log.stage_runs(self.slot, previous, &taken.write.append);
-            node.log.stage_head(self.slot, running.replica.knowledge());
-        }
-    }
-
-    fn join_next_batch(&mut self, node: &mut Node<S>) -> (u64, u32) {
-        *self.writing.place.get_or_insert_with(|| {
-            self.pending += 1;
-            node.writes.push(self.seat.group, true);
-            (node.writes.batches, node.writes.next.len() as u32 - 1)
-        })
-    }
-
     /// Stages the writes of a group whose turn in the line has come.
     fn stage(&mut self, node: &mut Node<S>) {
-        if !mem::take(&mut self.writing.is_in_line)
-            || !self.replica().is_some_and(|replica| replica.has_write())
-        {
+        let was_in_line = mem::take(&mut self.writing.is_in_line);
+        let Some(running) = self.phase.running().filter(|it| was_in_line && it.replica.has_write()) else {
             return;
-        }
-        let place = self.join_next_batch(node);
-        let (Some(running), waiter) = (self.phase.running(), node.writes.waiter(place)) else { return };
-        (waiter.is_plain, waiter.after_sync) = (false, AfterSync::Unknown);
-        let (replica, mut has_entries) = (&mut running.replica, waiter.bytes > 0);
+        };
+        assert!(self.writing.synced.is_none(), "a replica learns of one batch before it joins the next one");
+        let waiter = self.writing.join_next_batch(&mut node.writes);
+        // Entries that have bypassed the queue have their own head, which is newer than what the journal knows.
+        let (replica, follows_entries, mut needs_head) = (&mut running.replica, waiter.bytes > 0, false);
         while waiter.bytes < node.options.batch_bytes_max / 4
-            && let Some(mut taken) = replica.take_write(has_entries)
+            && let Some(mut taken) = replica.take_write(follows_entries || needs_head)
         {
             if taken.write.hard_state.is_some() {
                 node.log.stage_grant(self.slot, taken.grant);
             }
-            has_entries |= node.log.stage(self.slot, &taken.write, taken.serial);
+            needs_head |= node.log.stage(self.slot, &taken.write, taken.serial);
+            waiter.is_plain &= taken.serial == 0;
             waiter.bytes += taken.write.append.iter().map(Entry::size).sum::<u64>();
             waiter.outdated.append(&mut taken.outdated);
         }
-        if has_entries {
-            node.log.stage_head(self.slot, replica.knowledge());
+        if needs_head {
+            node.log.stage_knowledge(self.writing.stream, replica.knowledge().into());
         }
+        waiter.after_sync = if waiter.is_plain { replica.after_sync() } else { AfterSync::Unknown };
+        self.writing.is_undisturbed = true;
     }
 }

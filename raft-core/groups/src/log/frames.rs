@@ -49,14 +49,27 @@ pub(super) struct Draft {
 
 impl Draft {
     /// Returns where the record is in the batch.
+    #[inline]
     pub(super) fn push(&mut self, kind: u8, write: impl FnOnce(&mut Vec<u8>)) -> Range<usize> {
+        let start = self.begin_record();
+        record::push(&mut self.content, kind, write);
+        start..self.content.len()
+    }
+
+    /// Adds a copy of one of its records.
+    pub(super) fn repeat(&mut self, record: Range<usize>) {
+        self.begin_record();
+        self.content.extend_from_within(record);
+    }
+
+    #[inline]
+    fn begin_record(&mut self) -> usize {
         let start = self.content.len();
-        if self.firsts.len() <= start / CONTENT {
+        if self.firsts.len() * CONTENT <= start {
             self.firsts.resize(start / CONTENT, CONTENT as u16);
             self.firsts.push((start % CONTENT) as u16);
         }
-        record::push(&mut self.content, kind, write);
-        start..self.content.len()
+        start
     }
 
     pub(super) fn push_value(&mut self, kind: u8, value: &impl Serialize) {

@@ -5,7 +5,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
-use raft_core::shared::{append_numbers, append_payload, snapshot_serial};
+use raft_core::shared::{KnowledgeRef, append_numbers, append_payload, snapshot_serial};
 use raft_core::snapshot::SnapshotMeta;
 use raft_core::{
     Boot, Configuration, Entry, FeatureLevel, HardState, Heard, Identity, Index, Knowledge, LogId, Member,
@@ -156,24 +156,24 @@ pub(super) struct Head {
     pub(super) knowledge: Knowledge,
 }
 
-impl Head {
-    /// The most bytes of a record with this knowledge.
-    pub(super) fn bytes_max(knowledge: &Knowledge) -> usize {
-        56 + 71 * knowledge.heard.len()
-    }
+/// The most bytes of the record of a head with this knowledge.
+pub(super) fn head_bytes_max(knowledge: KnowledgeRef<'_>) -> usize {
+    56 + 71 * knowledge.heard.len()
+}
 
-    /// Writes what postcard writes for `(slot, head)`, which is how it is read. Each write has a head, and serde would take longer for it
-    /// than for the entries.
-    pub(super) fn encode(&self, slot: Slot, out: &mut Vec<u8>) {
-        let Head { last, knowledge: Knowledge { commit, has_other_voters, heard } } = self;
-        append_numbers(
-            [slot.0, last.term.0, last.index.0, commit.0, (*has_other_voters).into(), heard.len() as u64],
-            out,
-        );
-        for (member, Heard { boot, nonce, term, acknowledged, voted }) in heard {
-            append_numbers([member.id.0, member.incarnation.0, boot.0, nonce.0, term.0], out);
-            append_numbers([acknowledged.term.0, acknowledged.index.0, (*voted).into()], out);
-        }
+/// Writes what postcard writes for a slot and a [`Head`], which is how it is read. Each write has a head, and serde would take longer for it
+/// than for the entries.
+#[inline]
+pub(super) fn encode_head(slot: Slot, last: LogId, knowledge: KnowledgeRef<'_>, out: &mut Vec<u8>) {
+    let KnowledgeRef { commit, has_other_voters, heard } = knowledge;
+    [slot.0, last.term.0, last.index.0, commit.0]
+        .into_iter()
+        .for_each(|number| append_numbers([number], out));
+    append_numbers([has_other_voters.into(), heard.len() as u64], out);
+    for (member, Heard { boot, nonce, term, acknowledged, voted }) in heard {
+        append_numbers([member.id.0, member.incarnation.0, boot.0, nonce.0], out);
+        append_numbers([term.0, acknowledged.term.0], out);
+        append_numbers([acknowledged.index.0, (*voted).into()], out);
     }
 }
 
@@ -190,10 +190,11 @@ impl Run {
         id.term == self.last.term && self.previous.index < id.index && id.index <= self.last.index
     }
 
-    pub(super) fn encode(&self, slot: Slot, entries: &[Entry], out: &mut Vec<u8>) {
+    #[inline]
+    pub(super) fn encode<'a>(&self, slot: Slot, entries: impl Iterator<Item = &'a Entry>, out: &mut Vec<u8>) {
         let Run { previous, last } = self;
         append_numbers([slot.0, previous.term.0, previous.index.0, last.term.0, last.index.0], out);
-        entries.iter().for_each(|entry| append_payload(&entry.payload, out));
+        entries.for_each(|entry| append_payload(&entry.payload, out));
     }
 
     /// The slot and the run of a record, and the bytes of its payloads.

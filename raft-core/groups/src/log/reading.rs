@@ -124,7 +124,7 @@ impl Log {
 
     /// What a forced bootstrap starts from, and a plan to read that log. If the log has a gap, both end before it.
     pub(crate) fn plan_bootstrap(&self, slot: Slot) -> (SharedStart, Reading) {
-        let mut stream = self.streams[&slot].as_ref().clone();
+        let mut stream = self.streams[&slot].clone();
         if stream.is_lost {
             stream.row.head.knowledge.has_other_voters = true;
             stream.rebuild();

@@ -1,32 +1,46 @@
 //! Adds the writes of groups to the next batch.
 //!
 //! Commands may be staged at any time, also while a batch is under way, because their replica is in the processor's cache only during its
-//! turn. Their records go into the draft at once, but the index learns of them only when the batch is completed. So reads, collection
+//! visit. Their records go into the draft at once, but the index learns of them only when the batch is completed. So reads, collection
 //! and damage never meet a run that has no place yet.
 
 use alloc::boxed::Box;
 use alloc::vec::Vec;
 use core::mem;
+use core::ops::Range;
 
-use raft_core::{Entry, Knowledge, LogId, Payload, Span, Write};
+use raft_core::shared::{EntryRange, KnowledgeRef, prefetch};
+use raft_core::{Entry, Heard, Index, Knowledge, LogId, Member, Payload, Span, Write};
 
 use super::Log;
-use super::layout::{Head, Run, Slot, kind};
+use super::layout::{Run, Slot, encode_head, head_bytes_max, kind};
 use super::stream::{Extent, Place, Unsaved};
+use crate::handle::Handle;
 
+/// A pass over the groups of a batch prefetches the one that comes so many places later.
+const PREFETCH_AHEAD: usize = 8;
 /// A run has one entry, or at most this many bytes. It is read, copied and kept as a whole.
 const RUN_BYTES_MAX: u64 = 4 << 10;
 
 #[derive(Debug, Default)]
 pub(super) struct Staged {
     /// The runs in the draft that the index lacks, in order.
-    runs: Vec<(Slot, Extent)>,
+    runs: Vec<(Handle<Slot>, Extent)>,
     /// In order. A batch has only the last head of each group: if damage took that one, an earlier one would hide the loss.
-    pub(super) heads: Vec<(Slot, Head)>,
+    pub(super) heads: Vec<StagedHead>,
     /// The most bytes that their records can take.
     head_bytes: usize,
-    /// Heads whose memory the next ones reuse.
-    spare: Vec<Head>,
+    /// What all of them have heard of other members.
+    heard: Vec<(Member, Heard)>,
+}
+
+/// The knowledge in a head. Its last entry is that of the group's log when the batch is completed.
+#[derive(Debug)]
+pub(super) struct StagedHead {
+    stream: Handle<Slot>,
+    commit: Index,
+    has_other_voters: bool,
+    heard: Range<usize>,
 }
 
 impl Log {
@@ -83,7 +97,7 @@ impl Log {
             }
         }
         let previous = stream.last();
-        self.stage_runs(slot, previous, &write.append);
+        self.stage_runs(self.handle(slot), previous, write.append.iter());
         write.truncate_from.is_some() || !write.append.is_empty()
     }
 
@@ -92,82 +106,104 @@ impl Log {
         self.change(slot, Unsaved::Row).0.row.grant = grant;
     }
 
-    /// Adds entries that follow `previous` to the next batch, at any time. A caller other than [`Log::stage`] may give only commands.
+    /// Adds entries that follow `previous` to the next batch, at any time. A caller other than [`Log::stage`] may give no configuration.
     /// [`Log::stage_head`] must follow.
-    pub(crate) fn stage_runs(&mut self, slot: Slot, mut previous: LogId, mut entries: &[Entry]) {
-        while let Some((first, others)) = entries.split_first() {
+    #[inline]
+    pub(crate) fn stage_runs<'a>(
+        &mut self,
+        stream: Handle<Slot>,
+        mut previous: LogId,
+        mut entries: impl EntryRange<'a>,
+    ) {
+        while let Some(first) = entries.next() {
             let mut bytes = first.size();
             let fits = |entry: &&Entry| {
                 bytes += entry.size();
                 entry.term == first.term && bytes <= RUN_BYTES_MAX
             };
-            let taken;
-            (taken, entries) = entries.split_at(1 + others.iter().take_while(fits).count());
-            let run = Run { previous, last: taken[taken.len() - 1].id() };
+            let others = entries.clone().take_while(fits).count();
+            let run = Run {
+                previous,
+                last: LogId { term: first.term, index: Index(first.index.0 + others as u64) },
+            };
             assert!(previous.index.next() == first.index, "an append follows the log");
-            let place = Place::in_draft(self.draft.push(kind::RUN, |out| run.encode(slot, taken, out)));
-            self.staged.runs.push((slot, Extent { run, place }));
+            let taken = [first].into_iter().chain(entries.by_ref().take(others));
+            let place = Place::in_draft(self.draft.push(kind::RUN, |out| run.encode(stream.key, taken, out)));
+            self.staged.runs.push((stream, Extent { run, place }));
             previous = run.last;
         }
     }
 
     /// Ends the entries of a group in the next batch.
     pub fn stage_head(&mut self, slot: Slot, knowledge: &Knowledge) {
-        let mut head = self.staged.spare.pop().unwrap_or_default();
-        copy_knowledge(knowledge, &mut head.knowledge);
-        self.staged.head_bytes += Head::bytes_max(knowledge);
-        self.staged.heads.push((slot, head));
+        self.stage_knowledge(self.handle(slot), knowledge.into());
+    }
+
+    /// The same with borrowed parts.
+    #[inline]
+    pub(crate) fn stage_knowledge(&mut self, stream: Handle<Slot>, knowledge: KnowledgeRef<'_>) {
+        let (KnowledgeRef { commit, has_other_voters, heard }, staged) = (knowledge, &mut self.staged);
+        let start = staged.heard.len();
+        staged.heard.extend_from_slice(heard);
+        staged.head_bytes += head_bytes_max(knowledge);
+        staged.heads.push(StagedHead { stream, commit, has_other_voters, heard: start..staged.heard.len() });
     }
 
     /// A replica has ended, so what it has staged is lost, as in a crash. Its runs stay in the draft, but no head leads to them.
     pub(crate) fn unstage(&mut self, slot: Slot) {
-        self.staged.runs.retain(|(of, _)| *of != slot);
-        self.staged.heads.retain(|(of, _)| *of != slot);
+        self.staged.runs.retain(|(of, _)| of.key != slot);
+        self.staged.heads.retain(|head| head.stream.key != slot);
     }
 
     fn link_runs(&mut self) {
-        for (slot, extent) in self.staged.runs.drain(..) {
-            let stream = self.streams.get_mut(&slot).expect("the slot has a row");
+        let runs = &self.staged.runs;
+        for (at, (handle, extent)) in runs.iter().enumerate() {
+            let ahead =
+                |distance: usize| runs.get(at + distance).and_then(|(later, _)| later.guess(&self.streams));
+            ahead(2 * PREFETCH_AHEAD).into_iter().for_each(prefetch);
+            ahead(PREFETCH_AHEAD).into_iter().for_each(|stream| stream.prefetch_parts());
+            let stream = handle.get_mut(&mut self.streams).expect("the slot has a row");
             assert!(stream.last() == extent.run.previous, "a run follows the log");
-            stream.extents.push_back(extent);
+            stream.extents.push_back(*extent);
         }
+        self.staged.runs.clear();
     }
 
     /// Adds the last head of each group to the draft. Returns their slots.
     pub(super) fn write_heads(&mut self) -> Vec<Slot> {
         self.link_runs();
-        self.staged.heads.reverse();
-        self.staged.heads.retain_mut(|(slot, head)| {
-            let stream = self.streams.get_mut(slot).expect("the slot has a row");
-            head.last = stream.last();
-            !mem::replace(&mut stream.has_head, true)
+        let Staged { heads, heard, head_bytes, .. } = &mut self.staged;
+        heads.reverse();
+        heads.retain(|&StagedHead { stream: handle, commit, has_other_voters, heard: ref range }| {
+            let stream = handle.get_mut(&mut self.streams).expect("the slot has a row");
+            let is_last = !mem::replace(&mut stream.has_head, true);
+            if is_last {
+                let knowledge = KnowledgeRef { commit, has_other_voters, heard: &heard[range.clone()] };
+                self.draft.push(kind::HEAD, |out| encode_head(handle.key, stream.last(), knowledge, out));
+            }
+            is_last
         });
-        for (slot, head) in self.staged.heads.iter().rev() {
-            self.draft.push(kind::HEAD, |out| head.encode(*slot, out));
-        }
-        self.staged.head_bytes = 0;
-        self.staged.heads.iter().rev().map(|(slot, _)| *slot).collect()
+        *head_bytes = 0;
+        heads.iter().map(|head| head.stream.key).collect()
     }
 
     /// The draft has got its place in a segment, so its heads and its runs count from now on.
-    pub(super) fn place_staged(&mut self, placed: &dyn Fn(Place) -> Place) {
-        while let Some((slot, head)) = self.staged.heads.pop() {
-            let (stream, manifest) = self.change(slot, Unsaved::Head);
-            (stream.row.head.last, stream.has_head) = (head.last, false);
-            copy_knowledge(&head.knowledge, &mut stream.row.head.knowledge);
+    pub(super) fn place_staged(&mut self, placed: impl Fn(Place) -> Place) {
+        let mut heard = mem::take(&mut self.staged.heard);
+        while let Some(head) = self.staged.heads.pop() {
+            let (stream, manifest) = self.change_at(head.stream, Unsaved::Head);
+            (stream.row.head.last, stream.has_head) = (stream.last(), false);
+            let knowledge = &mut stream.row.head.knowledge;
+            (knowledge.commit, knowledge.has_other_voters) = (head.commit, head.has_other_voters);
+            knowledge.heard.clear();
+            knowledge.heard.reserve_exact(head.heard.len());
+            knowledge.heard.extend_from_slice(&heard[head.heard]);
             for extent in stream.extents.iter_mut().rev().take_while(|extent| extent.place.segment == 0) {
                 extent.place = placed(extent.place);
                 manifest.keep(extent.place);
             }
-            self.staged.spare.push(head);
         }
+        heard.clear();
+        self.staged.heard = heard;
     }
-}
-
-/// A derived `clone_from` would allocate.
-fn copy_knowledge(from: &Knowledge, to: &mut Knowledge) {
-    (to.commit, to.has_other_voters) = (from.commit, from.has_other_voters);
-    to.heard.clear();
-    to.heard.reserve_exact(from.heard.len());
-    to.heard.extend_from_slice(&from.heard);
 }

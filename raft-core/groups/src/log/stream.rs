@@ -4,7 +4,7 @@ use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
-use raft_core::shared::SharedStart;
+use raft_core::shared::{SharedStart, prefetch, prefetch_bytes};
 use raft_core::{Configuration, Index, LogId};
 
 use super::layout::{Row, Run};
@@ -60,6 +60,13 @@ impl Stream {
 
     pub(super) fn last(&self) -> LogId {
         self.extents.back().map_or(self.row.base, |extent| extent.run.last)
+    }
+
+    /// Prefetches the allocations that a write changes.
+    #[inline]
+    pub(super) fn prefetch_parts(&self) {
+        prefetch(&self.row.head.knowledge.heard[..]);
+        self.extents.back().into_iter().for_each(|last| prefetch_bytes(last, 2 * size_of::<Extent>()));
     }
 
     /// The extents from the one with this entry on.

@@ -11,7 +11,7 @@ use raft_core::Span;
 use raft_core::journal::{Directory, DiskOp};
 
 use super::frames::{Draft, Frames, Sector, bytes_of};
-use super::layout::{Head, MAGIC, Manifest, Row, Slot, VERSION, kind, table_files, table_seed};
+use super::layout::{Head, MAGIC, Manifest, Row, Slot, VERSION, encode_head, kind, table_files, table_seed};
 use super::stream::Unsaved;
 use super::{Log, read_file};
 use crate::error::OpenError;
@@ -39,7 +39,11 @@ impl Log {
         push_manifest(&mut draft, &self.manifest);
         for slot in self.unsaved.drain(..) {
             match self.streams.get_mut(&slot).map(|stream| (mem::take(&mut stream.unsaved), &stream.row)) {
-                Some((Unsaved::Head, row)) => _ = draft.push(kind::HEAD, |out| row.head.encode(slot, out)),
+                Some((Unsaved::Head, row)) => {
+                    _ = draft.push(kind::HEAD, |out| {
+                        encode_head(slot, row.head.last, (&row.head.knowledge).into(), out)
+                    })
+                }
                 other => push_row(&mut draft, slot, other.map(|(_, row)| row)),
             }
         }

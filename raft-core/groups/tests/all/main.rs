@@ -2,6 +2,7 @@
 
 mod backups;
 mod bad_sectors;
+mod batches;
 mod calls;
 mod cluster;
 mod disks;

@@ -22,7 +22,12 @@ fn an_envelope_has_these_bytes_and_no_fewer_or_more() {
     let mut bytes = Vec::new();
     append_envelope(&envelope, &mut bytes);
     assert_eq!(bytes, BYTES);
-    assert_eq!(read_envelope(BYTES), Some(envelope));
-    assert!((0..BYTES.len()).all(|length| read_envelope(&BYTES[..length]).is_none()));
-    assert_eq!(read_envelope(&[BYTES, &[0]].concat()), None);
+    let read = |bytes: &[u8]| {
+        let mut out =
+            Envelope { cluster: ClusterId(0), message: Message::Wake(Wake { term: Term(0) }), ..envelope };
+        read_envelope(bytes, &mut out, &mut Vec::new()).map(|()| out)
+    };
+    assert_eq!(read(BYTES).as_ref(), Some(&envelope));
+    assert!((0..BYTES.len()).all(|length| read(&BYTES[..length]).is_none()));
+    assert_eq!(read(&[BYTES, &[0]].concat()), None);
 }

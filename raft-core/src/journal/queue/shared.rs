@@ -6,7 +6,6 @@ use alloc::vec::Vec;
 use core::mem;
 
 use super::{Journal, LogFiles, Position, UnderWay};
-use crate::entry::{Entry, Payload};
 use crate::error::RestoreError;
 use crate::heard::Knowledge;
 use crate::journal::hard_state::{HardStateRecord, LogMark};
@@ -18,7 +17,7 @@ use crate::journal::{Directory, JournalConfig};
 use crate::membership::Configuration;
 use crate::snapshot::SnapshotMeta;
 use crate::types::{Boot, Index, LogId, Span};
-use crate::write::{HardState, Identity, Restored, Write};
+use crate::write::{Durable, HardState, Identity, Restored, Write};
 
 /// What the shared log has of one replica, durably. The fields are those of [`Restored`].
 #[derive(Clone, Debug)]
@@ -132,19 +131,28 @@ impl Journal {
         Some(serial)
     }
 
+    /// Prefetches the fields that a write uses if it bypasses the queue.
+    #[inline(always)]
+    pub(crate) fn prefetch(&self) {
+        crate::prefetch::prefetch_bytes(self, mem::offset_of!(Journal, config));
+    }
+
+    /// As [`handle_batch_done`](Journal::handle_batch_done). The shared log keeps the position of its batches itself.
+    #[inline]
+    pub(crate) fn end_shared_batch(&mut self) -> Option<Durable> {
+        if self.is_poisoned { self.handle_batch_done() } else { self.under_way.take()?.durable }
+    }
+
+    #[inline]
     pub(crate) fn has_write(&self) -> bool {
         !self.queue.is_empty()
     }
 
-    /// The first entry of the next write, if that write only appends commands.
-    pub(crate) fn next_append(&self) -> Option<&Entry> {
-        let Write { hard_state, truncate_from, append, install, discard_through, .. } =
-            &self.queue.front()?.write;
-        let only_appends =
-            hard_state.is_none() && truncate_from.is_none() && install.is_none() && discard_through.is_none();
-        append.first().filter(|_| {
-            only_appends && append.iter().all(|entry| matches!(entry.payload, Payload::Command(_)))
-        })
+    /// The shared log has taken entries through this index directly from the core. The host returns their proof itself.
+    #[inline]
+    pub(crate) fn note_bypassed(&mut self, last: Index) {
+        assert!(self.queue.is_empty() && last > self.last_index, "no write overtakes another one");
+        (self.last_index, self.written_through) = (last, last);
     }
 
     pub(crate) fn knowledge(&self) -> &Knowledge {
@@ -154,12 +162,14 @@ impl Journal {
     /// The next write for the batch that is being made. The shared log records a snapshot before the entries of its batch, so one that
     /// follows entries waits for the next batch.
     pub(crate) fn take_write(&mut self, follows_entries: bool) -> Option<SharedWrite> {
-        let grant = self.queue.front()?.news.grant;
+        let news = self.queue.front()?.news.clone();
+        let grant = news.grant;
         let (file, first) = (self.next_snapshot_file(), &mut self.queue.front_mut()?.write);
         let has_entries = first.truncate_from.is_some() || !first.append.is_empty();
         if file.is_some() && follows_entries && !has_entries {
             return None;
         }
+        self.knowledge.take(news);
         let batch = self.under_way.get_or_insert(UnderWay { durable: None, attests: 0, snapshots: 0 });
         let write = if file.is_some() && has_entries {
             let rest = Write { discard_through: first.discard_through.take(), ..Write::default() };
@@ -167,7 +177,9 @@ impl Journal {
         } else {
             let persist = self.queue.pop_front()?;
             batch.durable = Some(persist.durable());
-            self.knowledge.take(persist.news);
+            if self.queue.is_empty() {
+                self.queue.shrink_to_fit(); // Most writes of a group bypass the queue.
+            }
             persist.write
         };
         let kept = write.truncate_from.map_or(self.written_through, Index::previous);
@@ -188,9 +200,5 @@ impl Journal {
 
     pub(crate) fn remove_snapshot(&mut self, serial: u64) {
         self.snapshots.remove(serial);
-    }
-
-    pub(crate) fn shrink_to_fit(&mut self) {
-        self.queue.shrink_to_fit();
     }
 }

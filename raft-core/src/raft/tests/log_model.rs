@@ -137,8 +137,7 @@ proptest! {
                     let next = last.index.0 + 1;
                     let run: Vec<Entry> =
                         (next..next + b).map(|index| command(last.term.0.max(1) + a % 2, index)).collect();
-                    run.iter().for_each(|entry| log.append(entry.clone()));
-                    log.remember(&run.clone().into(), near);
+                    log.append_run(&mut run.clone().into(), near);
                     model.entries.extend(run);
                 }
                 2 | 3 => {

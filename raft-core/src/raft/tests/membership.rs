@@ -190,7 +190,7 @@ fn a_change_without_new_voters_is_done_before_it_can_be_cancelled() {
 #[test]
 fn a_newcomer_without_a_configuration_removes_nobody() {
     let mut newcomer = Solo::with_disk(3, Disk::default(), Config::default());
-    *newcomer.raft.node.configurations.all_mut() = alloc::vec![(Index(0), Configuration::default())];
+    newcomer.raft.node.configurations.edit(|list| *list = alloc::vec![(Index(0), Configuration::default())]);
     newcomer.hear(3, append(1, LogId::default(), &[1, 1], 2));
     newcomer.sync();
     newcomer.sent();

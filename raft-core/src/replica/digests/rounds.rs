@@ -34,7 +34,9 @@ const DOUBLINGS_MAX: u32 = 4;
 const WITNESS_ROUNDS: u32 = 3;
 /// A member rests for a microsecond for this many hashed bytes. At 4 MB/s, hashing takes a few percent of a core.
 const BYTES_PER_MICROSECOND: u64 = 4;
-/// It also rests for this multiple of the time that a digest took beyond [`QUICK`], which covers a slow disk and a slow `digest`.
+/// A node of many groups also rests this long for each digest, however small the state, since a round costs messages and a job.
+const ROUND_REST: Span = Span(1_000);
+/// A member also rests for this multiple of the time that a digest took beyond [`QUICK`], which covers a slow disk and a slow `digest`.
 const REST_FACTOR: u64 = 20;
 const QUICK: Span = Span(10_000);
 /// A state above this size is not also hashed every `digest_every` entries, which under load is many times a second.
@@ -42,9 +44,12 @@ const PERIODIC_BYTES_MAX: u64 = 256 << 10;
 
 /// The schedule of a replica's comparisons.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[repr(C)] // A visit of a group prefetches only the first fields.
 pub(in crate::replica) struct Rounds {
     /// The index that the leader of this term has announced, until the state reaches it.
     planned: Option<(Term, Index)>,
+    /// The cost of the last digest.
+    bytes: u64,
     /// The digest that is being computed.
     under_way: Option<UnderWay>,
     /// A majority has agreed with the state at this index.
@@ -56,8 +61,6 @@ pub(in crate::replica) struct Rounds {
     /// How often in a row it has done so for that index.
     repeats: u32,
     rests_until: Instant,
-    /// The cost of the last digest.
-    bytes: u64,
     /// The part of the rest that a host of many groups has not yet charged to the whole node.
     uncharged: Span,
     /// At a leader: the most urgent request of a follower since the last round.
@@ -392,10 +395,11 @@ impl<S: StateMachine> Replica<S> {
     pub fn charge_hashing(&mut self, debt: Span) -> Span {
         let rounds = &mut self.digests.rounds;
         let cost = core::mem::take(&mut rounds.uncharged);
-        let debt = Span(debt.0.saturating_add(cost.0));
-        if cost > Span(0) {
-            rounds.rests_until = rounds.rests_until.max(self.now.plus(debt));
+        if cost == Span(0) {
+            return debt;
         }
+        let debt = Span(debt.0.saturating_add(cost.0).saturating_add(ROUND_REST.0));
+        rounds.rests_until = rounds.rests_until.max(self.now.plus(debt));
         debt
     }
 }

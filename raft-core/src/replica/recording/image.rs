@@ -124,7 +124,7 @@ impl Image {
             self.glance.is_unrecorded || self.glance.logged_shapes == LoggedShapes::Missing;
         Replica {
             config: self.config.into(),
-            applier: Some(applier),
+            applier: Some(Box::new(applier)),
             backlog: self.backlog,
             checks: CommandChecks::of::<S>(program),
             glance: self.glance,

@@ -5,6 +5,7 @@
 //!         | nothing, in a checkpoint
 //! ```
 
+use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::{String, ToString};
 use alloc::vec;
@@ -33,7 +34,7 @@ pub struct SnapshotJob<I> {
     pub(super) last: LogId,
     pub(super) configuration: Configuration,
     /// None in a checkpoint.
-    pub(super) content: Option<(Sessions, I)>,
+    pub(super) content: Option<Box<(Sessions, I)>>,
     /// About how long the copy of a state on disk is, if its store tells.
     pub(super) copy_bytes: Option<u64>,
     pub(super) read_back: ReadBack,
@@ -83,7 +84,7 @@ impl<I> SnapshotJob<I> {
             if self.copy_bytes.is_some_and(|bytes| bytes <= room_bytes) { room_bytes } else { 0 };
         let (failed, is_checked) = (Cell::new(None), Cell::new(false));
         let content = |out: &mut dyn Sink| {
-            let Some((sessions, image)) = &self.content else { return };
+            let Some((sessions, image)) = self.content.as_deref() else { return };
             let write = |out: &mut dyn Sink| (self.write)(image, out);
             // A second pass must write the same bytes, so only the first one is checked.
             let checked = |out: &mut dyn Sink| match is_checked.replace(true) {
@@ -282,7 +283,7 @@ mod tests {
                 plan: SnapshotPlan::new(Identity { cluster: ClusterId(1), epoch: Epoch(0), member }, 1),
                 last: LogId::default(),
                 configuration: Configuration::of_voters([member]),
-                content: Some((Sessions::default(), Rc::clone(&passes))),
+                content: Some(Box::new((Sessions::default(), Rc::clone(&passes)))),
                 copy_bytes,
                 read_back: ReadBack::NEVER,
                 write: |passes, _| {

@@ -76,7 +76,7 @@ impl<S: StateMachine> Replica<S> {
     /// Why the state on disk is being replaced, if it did not match the log at startup. Report this to the operator.
     #[must_use]
     pub fn misfit(&self) -> Option<&Misfit> {
-        self.misfit.as_ref()
+        self.misfit.as_deref()
     }
 
     /// Takes what a store has said at its opening. Returns the last entry of its state, and its sessions.
@@ -114,7 +114,7 @@ impl<S: StateMachine> Replica<S> {
             self.raft.abstain(last.term);
             self.notice_term();
         }
-        self.misfit = Some(misfit);
+        self.misfit = Some(misfit.into());
         Ok((last, sessions))
     }
 

@@ -1,12 +1,13 @@
 //! An ordered map for keys that mostly come in ascending order, and leave in the same order.
 
-use alloc::collections::{BTreeMap, VecDeque};
+use alloc::collections::BTreeMap;
 use core::panic::{RefUnwindSafe, UnwindSafe};
 use core::{fmt, mem};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::collections::inserted;
+use crate::short_queue::ShortQueue;
 
 /// The room that an empty queue may always keep, in items.
 const KEPT: usize = 64;
@@ -16,9 +17,10 @@ const KEPT: usize = 64;
 ///
 /// Invariant: each key of the tree is lower than each key of the queue.
 #[derive(Clone)]
+#[repr(C)] // Asking whether it is empty reads only its beginning.
 pub(in crate::replica) struct FifoMap<K, V> {
     tree: BTreeMap<K, V>,
-    queue: VecDeque<(K, V)>,
+    queue: ShortQueue<(K, V), 1>,
     /// The most items of the queue since it was last empty. It keeps room for a next burst like that.
     peak: usize,
 }
@@ -29,7 +31,7 @@ impl<K: RefUnwindSafe, V: RefUnwindSafe> UnwindSafe for FifoMap<K, V> {}
 
 impl<K: Ord + Copy, V> FifoMap<K, V> {
     pub(in crate::replica) fn new() -> FifoMap<K, V> {
-        FifoMap { tree: BTreeMap::new(), queue: VecDeque::new(), peak: 0 }
+        FifoMap { tree: BTreeMap::new(), queue: ShortQueue::new(), peak: 0 }
     }
 
     pub(in crate::replica) fn len(&self) -> usize {
@@ -44,8 +46,8 @@ impl<K: Ord + Copy, V> FifoMap<K, V> {
         match self.queue.front() {
             Some((first, value)) if first == key => Some(value),
             Some((first, _)) if first < key => {
-                let at = self.queue.binary_search_by_key(key, |(key, _)| *key).ok()?;
-                Some(&self.queue[at].1)
+                let (found, value) = self.queue.get(self.queue.partition_point(|(other, _)| other < key))?;
+                (found == key).then_some(value)
             }
             Some(_) | None => self.tree.get(key),
         }
@@ -70,7 +72,8 @@ impl<K: Ord + Copy, V> FifoMap<K, V> {
 
     #[inline]
     pub(in crate::replica) fn remove(&mut self, key: &K) -> Option<V> {
-        if self.queue.len() > 1 && self.queue[0].0 == *key {
+        let keeps_room = self.queue.len() > 1 || self.queue.heap_capacity() == 0;
+        if keeps_room && self.queue.front().is_some_and(|(first, _)| first == key) {
             return self.queue.pop_front().map(|(_, value)| value);
         }
         self.remove_any(key)
@@ -84,15 +87,16 @@ impl<K: Ord + Copy, V> FifoMap<K, V> {
             self.move_through(key);
             self.tree.remove(key)
         };
-        if self.queue.is_empty() {
-            self.queue.shrink_to(KEPT.max(2 * mem::take(&mut self.peak)));
+        if self.queue.is_empty() && self.queue.heap_capacity() > 0 {
+            let room = KEPT.max(2 * mem::take(&mut self.peak));
+            self.queue.on_heap(|items| items.shrink_to(room));
         }
         removed
     }
 
     fn move_through(&mut self, last: &K) {
         let count = self.queue.partition_point(|(key, _)| key <= last);
-        self.tree.extend(self.queue.drain(..count));
+        self.tree.extend((0..count).map_while(|_| self.queue.pop_front()));
     }
 }
 
@@ -104,7 +108,7 @@ impl<K: Ord + Copy, V> Default for FifoMap<K, V> {
 
 impl<K: Ord + Copy, V> FromIterator<(K, V)> for FifoMap<K, V> {
     fn from_iter<I: IntoIterator<Item = (K, V)>>(items: I) -> FifoMap<K, V> {
-        FifoMap { tree: inserted(items), queue: VecDeque::new(), peak: 0 }
+        FifoMap { tree: inserted(items), queue: ShortQueue::new(), peak: 0 }
     }
 }
 
@@ -123,7 +127,7 @@ impl<K: Ord + Copy + Serialize, V: Serialize> Serialize for FifoMap<K, V> {
 
 impl<'de, K: Ord + Deserialize<'de>, V: Deserialize<'de>> Deserialize<'de> for FifoMap<K, V> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<FifoMap<K, V>, D::Error> {
-        Ok(FifoMap { tree: BTreeMap::deserialize(deserializer)?, queue: VecDeque::new(), peak: 0 })
+        Ok(FifoMap { tree: BTreeMap::deserialize(deserializer)?, queue: ShortQueue::new(), peak: 0 })
     }
 }
 
@@ -140,7 +144,7 @@ mod tests {
         for (burst, room) in [(1_000, 1_000..=2_000), (1, 1..=KEPT)] {
             (0..burst).for_each(|key| _ = map.insert(key, ()));
             (0..burst).for_each(|key| _ = map.remove(&key));
-            assert!(room.contains(&map.queue.capacity()));
+            assert!(room.contains(&map.queue.heap_capacity()));
         }
     }
 

@@ -147,8 +147,9 @@ impl<'a> Reader<'a> {
         Some(*taken)
     }
 
+    #[inline]
     fn number(&mut self) -> Option<u64> {
-        let (number, rest) = postcard::take_from_bytes::<u64>(self.0).ok()?;
+        let (number, rest) = crate::encode::take_number(self.0)?;
         self.0 = rest;
         (number < NUMBER_MAX).then_some(number)
     }
@@ -193,7 +194,7 @@ impl<'a> Reader<'a> {
 }
 
 fn write_number(out: &mut Vec<u8>, number: u64) {
-    crate::encode::append(&number, out).expect("a number can be encoded");
+    crate::encode::number(number, out);
 }
 
 fn number_bytes(number: u64) -> usize {

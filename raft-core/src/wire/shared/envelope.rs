@@ -3,13 +3,16 @@
 //! Each command costs two appends and two acknowledgements, and serde takes about three times as long for them as the functions here.
 //! These write and read the same bytes as serde, and leave all other messages to it.
 
+use alloc::boxed::Box;
 use alloc::vec::Vec;
+use core::mem;
 
 use bytes::Bytes;
 
 use crate::encode;
 use crate::entry::{Entries, Entry, Payload};
 use crate::message::{Append, AppendAcknowledgement, Envelope, FollowerState, Message};
+use crate::raft::ranges::EntryRange;
 use crate::types::{
     Boot, ClusterId, Epoch, FeatureLevel, Incarnation, Index, LogId, Member, NodeId, Round, Span, Term,
 };
@@ -19,85 +22,116 @@ use crate::wire::canonical;
 const APPEND: u64 = 4;
 const ACKNOWLEDGEMENT: u64 = 5;
 const COMMAND: u64 = 1;
+/// A vector with room for more entries is not reused.
+const SPARE_ENTRIES_MAX: usize = 1_024;
 
 /// Appends what [`read_envelope`] reads. Its three random numbers have a fixed width: as varints they are longer, and slow.
 #[allow(clippy::wildcard_enum_match_arm, reason = "serde writes all others")]
 pub fn append_envelope(envelope: &Envelope, out: &mut Vec<u8>) {
-    let Envelope { cluster, epoch, from, from_boot, to, to_boot, message } = envelope;
+    match &envelope.message {
+        Message::AppendAcknowledgement(m) => {
+            append_addresses(envelope, out);
+            append_numbers([ACKNOWLEDGEMENT, m.term.0], out);
+            encode::number(m.round.0, out);
+            encode::number(m.matched.0, out);
+            let FollowerState { feature_level, lease_grant, is_unready } = m.follower;
+            append_numbers([feature_level.0.into(), lease_grant.0, is_unready.into()], out);
+        }
+        Message::Append(m) => append_envelope_with(envelope, m.entries.iter(), out),
+        message => {
+            append_addresses(envelope, out);
+            super::append_value(message, out);
+        }
+    }
+}
+
+/// The same for an append, with these entries in place of its own.
+///
+/// # Panics
+/// If the envelope has another message.
+#[inline]
+pub fn append_envelope_with<'a>(envelope: &Envelope, entries: impl EntryRange<'a>, out: &mut Vec<u8>) {
+    let Message::Append(m) = &envelope.message else { panic!("only an append has entries") };
+    append_addresses(envelope, out);
+    append_numbers([APPEND, m.term.0], out);
+    for number in [m.round.0, m.previous.term.0, m.previous.index.0, entries.len() as u64] {
+        encode::number(number, out);
+    }
+    for entry in entries {
+        encode::number(entry.term.0, out);
+        encode::number(entry.index.0, out);
+        append_payload(&entry.payload, out);
+    }
+    encode::number(m.commit.0, out);
+}
+
+#[inline(always)]
+fn append_addresses(envelope: &Envelope, out: &mut Vec<u8>) {
+    let Envelope { cluster, epoch, from, from_boot, to, to_boot, .. } = envelope;
     out.extend_from_slice(
         [cluster.0, from.incarnation.0, to.incarnation.0].map(u64::to_le_bytes).as_flattened(),
     );
     append_numbers([epoch.0.into(), from.id.0, from_boot.0, to.id.0, to_boot.0], out);
-    match message {
-        Message::AppendAcknowledgement(m) => {
-            append_numbers(
-                [
-                    ACKNOWLEDGEMENT,
-                    m.term.0,
-                    m.round.0,
-                    m.matched.0,
-                    m.follower.feature_level.0.into(),
-                    m.follower.lease_grant.0,
-                    m.follower.is_unready.into(),
-                ],
-                out,
-            );
-        }
-        Message::Append(m) => {
-            let count = m.entries.len() as u64;
-            append_numbers([APPEND, m.term.0, m.round.0, m.previous.term.0, m.previous.index.0, count], out);
-            for entry in &m.entries {
-                append_numbers([entry.term.0, entry.index.0], out);
-                append_payload(&entry.payload, out);
-            }
-            encode::number(m.commit.0, out);
-        }
-        _ => super::append_value(message, out),
-    }
 }
 
 /// Appends a payload in postcard.
 #[inline]
 pub fn append_payload(payload: &Payload, out: &mut Vec<u8>) {
     let Payload::Command(command) = payload else { return super::append_value(payload, out) };
-    append_numbers([COMMAND, command.len() as u64], out);
+    out.push(COMMAND as u8);
+    encode::number(command.len() as u64, out);
     out.extend_from_slice(command);
 }
 
 /// Appends numbers as postcard writes them.
 #[inline(always)]
 pub fn append_numbers<const N: usize>(numbers: [u64; N], out: &mut Vec<u8>) {
-    out.reserve(10 * N);
-    numbers.into_iter().for_each(|number| encode::number(number, out));
+    if numbers.iter().fold(0, |bits, number| bits | number) < 0x80 {
+        out.extend_from_slice(&numbers.map(|number| number as u8));
+    } else {
+        numbers.iter().for_each(|number| encode::number(*number, out));
+    }
 }
 
-/// None if the bytes are anything else.
+/// Replaces `out` by the envelope in these bytes. Returns none if they are anything else. An append may take the empty vector `spare` for
+/// its entries.
 #[must_use]
-#[inline]
-pub fn read_envelope(bytes: &[u8]) -> Option<Envelope> {
+#[inline(always)]
+pub fn read_envelope(bytes: &[u8], out: &mut Envelope, spare: &mut Vec<Entry>) -> Option<()> {
     let (random, mut rest) = bytes.split_first_chunk::<24>()?;
     let [cluster, sender, receiver] = core::array::from_fn(|at| u64::from_le_bytes(random.as_chunks().0[at]));
     let [epoch, from, from_boot, to, to_boot] = read_numbers(&mut rest)?;
-    Some(Envelope {
-        cluster: ClusterId(cluster),
-        epoch: Epoch(epoch.try_into().ok()?),
-        from: Member { id: NodeId(from), incarnation: Incarnation(sender) },
-        from_boot: Boot(from_boot),
-        to: Member { id: NodeId(to), incarnation: Incarnation(receiver) },
-        to_boot: Boot(to_boot),
-        message: read_frequent(rest).or_else(|| canonical::parse(rest).ok())?,
-    })
+    (out.cluster, out.epoch) = (ClusterId(cluster), Epoch(epoch.try_into().ok()?));
+    (out.from, out.from_boot) =
+        (Member { id: NodeId(from), incarnation: Incarnation(sender) }, Boot(from_boot));
+    (out.to, out.to_boot) = (Member { id: NodeId(to), incarnation: Incarnation(receiver) }, Boot(to_boot));
+    read_frequent(rest, &mut out.message, spare).or_else(|| read_other(rest, &mut out.message))
 }
 
-/// An acknowledgement, or an append of one command. In a longer append, the commands share the cost.
+#[inline(never)]
+fn read_other(bytes: &[u8], out: &mut Message) -> Option<()> {
+    canonical::parse(bytes).ok().map(|message| *out = message)
+}
+
+/// Takes back the vector that [`read_envelope`] has used.
+#[inline]
+pub fn recycle_envelope(envelope: &mut Envelope, spare: &mut Vec<Entry>) {
+    if let Message::Append(append) = &mut envelope.message
+        && let Some(entries) = append.entries.as_owned().filter(|it| it.capacity() <= SPARE_ENTRIES_MAX)
+    {
+        entries.clear();
+        mem::swap(entries, spare);
+    }
+}
+
+/// An acknowledgement, or an append that has only commands.
 #[inline(always)]
-fn read_frequent(mut bytes: &[u8]) -> Option<Message> {
-    let [kind, term, round] = read_numbers(&mut bytes)?;
-    let (term, round) = (Term(term), Round(round));
+fn read_frequent(mut bytes: &[u8], out: &mut Message, spare: &mut Vec<Entry>) -> Option<()> {
+    let [kind @ (APPEND | ACKNOWLEDGEMENT), term] = read_numbers(&mut bytes)? else { return None };
+    let (term, round) = (Term(term), Round(read_number(&mut bytes)?));
     if kind == ACKNOWLEDGEMENT {
-        let [matched, level, grant, unready @ 0..=1] =
-            read_numbers(&mut bytes).filter(|_| bytes.is_empty())?
-        else {
+        let matched = Index(read_number(&mut bytes)?);
+        let [level, grant, unready @ 0..=1] = read_numbers(&mut bytes).filter(|_| bytes.is_empty())? else {
             return None;
         };
         let follower = FollowerState {
@@ -105,43 +139,59 @@ fn read_frequent(mut bytes: &[u8]) -> Option<Message> {
             lease_grant: Span(grant),
             is_unready: unready == 1,
         };
-        let acknowledgement = AppendAcknowledgement { term, round, matched: Index(matched), follower };
-        return Some(Message::AppendAcknowledgement(acknowledgement));
+        *out = Message::AppendAcknowledgement(AppendAcknowledgement { term, round, matched, follower });
+        return Some(());
     }
-    let [previous_term, previous, 1, entry_term, index, COMMAND, length] =
-        read_numbers(&mut bytes).filter(|_| kind == APPEND)?
-    else {
-        return None;
-    };
-    let (command, mut rest) = bytes.split_at_checked(length.try_into().ok()?)?;
-    let [commit] = read_numbers(&mut rest).filter(|_| rest.is_empty())?;
-    let payload = Payload::Command(Bytes::copy_from_slice(command));
-    let entries = Entries::single(Entry { term: Term(entry_term), index: Index(index), payload });
-    let previous = LogId { term: Term(previous_term), index: Index(previous) };
-    Some(Message::Append(Append { term, round, previous, entries, commit: Index(commit) }))
+    let previous = LogId { term: Term(read_number(&mut bytes)?), index: Index(read_number(&mut bytes)?) };
+    let count = read_number(&mut bytes)?;
+    let mut entries = mem::take(spare);
+    // Several commands share one allocation.
+    let block = (count > 1).then(|| Bytes::copy_from_slice(bytes));
+    for _ in 0..count {
+        let (term, index) = (read_number(&mut bytes)?, read_number(&mut bytes)?);
+        bytes = bytes.strip_prefix(&[COMMAND as u8])?;
+        let length = read_number(&mut bytes)?;
+        let from_end = bytes.len();
+        let command = bytes.split_off(..usize::try_from(length).ok()?)?;
+        let command = match &block {
+            Some(block) => block.slice(block.len() - from_end..block.len() - bytes.len()),
+            None => Bytes::from(Box::<[u8]>::from(command)),
+        };
+        entries.push(Entry { term: Term(term), index: Index(index), payload: Payload::Command(command) });
+    }
+    let commit = Index(read_number(&mut bytes).filter(|_| bytes.is_empty())?);
+    *out = Message::Append(Append { term, round, previous, entries: Entries::owned(entries), commit });
+    Some(())
 }
 
+/// Reads numbers that mostly have one byte each.
 #[inline(always)]
 fn read_numbers<const N: usize>(bytes: &mut &[u8]) -> Option<[u64; N]> {
-    let mut numbers = [0; N];
-    for number in &mut numbers {
-        *number = match **bytes {
-            [byte @ ..0x80, ref rest @ ..] => {
-                *bytes = rest;
-                byte.into()
-            }
-            _ => read_long_number(bytes)?,
-        };
+    let (short, rest) = bytes.split_first_chunk::<N>()?;
+    let mut numbers = short.map(u64::from);
+    if short.iter().fold(0, |bits, byte| bits | byte) < 0x80 {
+        *bytes = rest;
+    } else {
+        numbers.iter_mut().try_for_each(|number| read_number(bytes).map(|read| *number = read))?;
     }
     Some(numbers)
 }
 
-/// A varint of several bytes. As in [`canonical`], it must not be longer than necessary.
-fn read_long_number(bytes: &mut &[u8]) -> Option<u64> {
+/// As in [`canonical`], a varint must not be longer than necessary.
+#[inline(always)]
+fn read_number(bytes: &mut &[u8]) -> Option<u64> {
+    let number;
+    (number, *bytes) = match **bytes {
+        [byte @ ..0x80, ref rest @ ..] => (byte.into(), rest),
+        [low, high @ 1..0x80, ref rest @ ..] => (u64::from(low & 0x7F) | u64::from(high) << 7, rest),
+        _ => read_long_number(bytes)?,
+    };
+    Some(number)
+}
+
+fn read_long_number(bytes: &[u8]) -> Option<(u64, &[u8])> {
     let (number, rest) = postcard::take_from_bytes(bytes).ok()?;
-    let last = bytes[bytes.len() - rest.len() - 1];
-    *bytes = rest;
-    (last != 0).then_some(number)
+    (bytes[bytes.len() - rest.len() - 1] != 0).then_some((number, rest))
 }
 
 #[cfg(test)]
@@ -150,6 +200,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::message::Wake;
 
     /// The reference reader: all but the random numbers by serde.
     fn read_by_serde(bytes: &[u8]) -> Option<Envelope> {
@@ -213,15 +264,20 @@ mod tests {
 
         #[test]
         fn the_bytes_are_those_of_serde_even_when_they_are_damaged(envelope in envelopes(), at in 24..90_usize, byte in prop_oneof![Just(0), Just(0x80), any::<u8>()]) {
+            let read = |bytes: &[u8]| {
+                let mut out = envelope.clone();
+                (out.cluster.0, out.message) = (!out.cluster.0, Message::Wake(Wake { term: Term(0) }));
+                read_envelope(bytes, &mut out, &mut Vec::new()).map(|()| out)
+            };
             let mut bytes = Vec::new();
             append_envelope(&envelope, &mut bytes);
             prop_assert_eq!(read_by_serde(&bytes), Some(envelope.clone()));
-            prop_assert_eq!(read_envelope(&bytes), Some(envelope));
+            prop_assert_eq!(read(&bytes), Some(envelope.clone()));
             let at = at.min(bytes.len() - 1);
             let (before, after) = bytes.split_at(at);
             let overlong = [before, &[after[0] | 0x80, 0], &after[1..]].concat();
             for other in [[before, &[byte], after].concat(), [before, &[byte], &after[1..]].concat(), before.to_vec(), overlong] {
-                prop_assert_eq!(read_envelope(&other), read_by_serde(&other));
+                prop_assert_eq!(read(&other), read_by_serde(&other));
             }
         }
     }

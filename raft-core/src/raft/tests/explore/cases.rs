@@ -17,9 +17,10 @@ fn no_mistake(_: &mut Raft) {}
 
 /// The members change in one step: only the new voters count, as soon as the joint configuration is in the log.
 fn skip_joint(after: &mut Raft) {
-    for (_, configuration) in after.node.configurations.all_mut() {
-        configuration.outgoing = MemberSet::default();
-    }
+    after
+        .node
+        .configurations
+        .edit(|list| list.iter_mut().for_each(|(_, it)| it.outgoing = MemberSet::default()));
 }
 
 fn voters(ids: &[u64]) -> Configuration {

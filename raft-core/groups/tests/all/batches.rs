@@ -1,0 +1,66 @@
+//! A busy group writes into the next batch while the disk still has the one before.
+
+use raft_core::replica::Outcome;
+use raft_groups::Options;
+
+use crate::cluster::{Cluster, MS};
+
+#[test]
+fn the_end_of_one_batch_acknowledges_no_entry_of_the_next_one() {
+    let mut options = Options::default();
+    options.balances_leaders = false;
+    let mut cluster = Cluster::new(3, options);
+    let id = cluster.found(1)[0];
+    assert_eq!(cluster.leader_of(id), 0);
+    cluster.commit(0, &[id], "awake");
+    let stall_followers = |cluster: &mut Cluster, is_stalled| {
+        cluster.machines[1..].iter_mut().for_each(|machine| machine.is_stalled = is_stalled);
+    };
+
+    stall_followers(&mut cluster, true);
+    let tickets = ["first", "second"].map(|command| {
+        let ticket = cluster.call(0, |groups, now| groups.propose(now, id, None, &command.to_owned()));
+        cluster.pass(10 * MS);
+        ticket.unwrap()
+    });
+    let done = |cluster: &Cluster| {
+        tickets.map(|ticket| matches!(cluster.machines[0].replies.get(&(id, ticket)), Some(Outcome::Done(_))))
+    };
+    assert_eq!(done(&cluster), [false, false]);
+
+    for expected in [[true, false], [true, true]] {
+        // In one step, each follower ends one batch.
+        stall_followers(&mut cluster, false);
+        cluster.step();
+        stall_followers(&mut cluster, true);
+        cluster.pass(10 * MS);
+        assert_eq!(done(&cluster), expected);
+    }
+}
+
+/// The second command fills the group's part of a batch, so the third one waits in the replica's queue.
+#[test]
+fn a_write_that_waits_does_not_take_back_the_stored_commit_index() {
+    let mut options = Options::default();
+    (options.balances_leaders, options.batch_bytes_max) = (false, 1 << 10);
+    let mut cluster = Cluster::new(3, options);
+    let (id, command) = (cluster.found(1)[0], "x".repeat(300));
+    let commit_at_follower = |cluster: &mut Cluster| {
+        cluster.call(1, |groups, _| groups.replica(id).unwrap().raft().status().commit)
+    };
+    (0..5).for_each(|_| _ = cluster.commit(0, &[id], &command));
+    let before = commit_at_follower(&mut cluster);
+
+    cluster.machines[1].is_stalled = true;
+    (0..3).for_each(|_| _ = cluster.commit(0, &[id], &command));
+    for _ in 0..2 {
+        cluster.machines[1].is_stalled = false;
+        cluster.step();
+        cluster.machines[1].is_stalled = true;
+        cluster.pass(10 * MS);
+    }
+    (cluster.machines[1].is_cut_off, cluster.machines[1].is_stalled) = (true, false);
+    cluster.start(1);
+    cluster.pass(50 * MS);
+    assert!(commit_at_follower(&mut cluster) >= before);
+}
