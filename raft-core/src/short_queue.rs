@@ -174,10 +174,12 @@ impl<T, const N: usize> ShortQueue<T, N> {
         }
     }
 
+    /// The iterator knows its length, which postcard needs.
     #[inline]
     pub(crate) fn iter(&self) -> impl DoubleEndedIterator<Item = &T> {
         let spilled = self.spilled.as_ref().map_or_else(vec_deque::Iter::default, |items| items.iter());
-        self.inline.iter().filter_map(Option::as_ref).chain(spilled)
+        let inline = &self.inline[..self.len - spilled.len()];
+        inline.iter().map(|place| place.as_ref().expect("the first places are filled")).chain(spilled)
     }
 
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut T> {
@@ -229,7 +231,7 @@ impl<T: fmt::Debug, const N: usize> fmt::Debug for ShortQueue<T, N> {
 
 impl<T: Serialize, const N: usize> Serialize for ShortQueue<T, N> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.collect_seq((0..self.len()).map(|position| &self[position]))
+        serializer.collect_seq(self.iter())
     }
 }
 

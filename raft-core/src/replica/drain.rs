@@ -52,7 +52,10 @@ impl<S: StateMachine> Replica<S> {
                 Left::Write => self.queue_write(),
                 Left::Entries if may_apply && self.can_apply_from_cache() => return Drained::Entries,
                 Left::Entries => self.queue_entries(),
-                Left::Nothing if may_apply && self.can_apply_backlog() => return Drained::Entries,
+                // `poll_action` may find no action after all, again and again, so the backlog does not wait for it.
+                Left::Nothing | Left::Action if may_apply && self.can_apply_backlog() => {
+                    return Drained::Entries;
+                }
                 Left::Nothing if self.is_routine() => return Drained::All,
                 Left::Nothing | Left::Action => return Drained::Actions,
             }

@@ -10,8 +10,6 @@ use crate::invariant::{Checked, check};
 
 /// What a part costs beside its bytes while it waits.
 const PART_OVERHEAD_BYTES: usize = 64;
-/// The first part of a message reserves at most this multiple of its length.
-const FIRST_GROWTH: usize = 16;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Incoming {
@@ -115,10 +113,6 @@ impl Lane {
         if bytes.len() == total {
             Some(bytes).into_iter().filter(|_| total > 0).for_each(arrived);
         } else {
-            // Without this, a message of a few packets would be moved each time that its length doubles.
-            if self.begun.is_empty() {
-                self.begun.reserve(total.min(FIRST_GROWTH * bytes.len()));
-            }
             self.begun.extend_from_slice(bytes.get(self.begun.len() - offset..).unwrap_or_default());
             if self.begun.len() < total {
                 return;

@@ -119,7 +119,9 @@ impl<S: Machine> Worker<S> {
     /// The event loop learns of a failure before it gets the job back, so the job must not join a batch that was sent earlier.
     fn report(&mut self, what: &str) {
         self.returns = Returns::new();
-        let _ = self.inputs.send(Input::DiskFailed(what.into()));
+        // An operation may fail before the periodic check has seen that the directory is gone.
+        let cause = self.files.check_present().err().unwrap_or_else(|| what.into());
+        let _ = self.inputs.send(Input::DiskFailed(cause));
     }
 }
 
