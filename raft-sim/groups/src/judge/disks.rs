@@ -118,12 +118,9 @@ impl Judge {
         let (record, medium) = (&self.disks[node], Medium::read(disk));
         if record.hit_tables == [true; 2] && (record.has_blank_table || medium.rows.is_empty()) {
             env.note(None, node, "fault: both tables may have lost their end without a trace");
-            self.replaced(
-                env,
-                node,
-                Some(DiskRecord { medium: medium.clone(), ..DiskRecord::default() }),
-                false,
-            );
+            // The files are still the same ones, with the same damage.
+            let (medium, damaged) = (medium.clone(), record.damaged.clone());
+            self.replaced(env, node, Some(DiskRecord { medium, damaged, ..DiskRecord::default() }), false);
         }
         self.find_silent_losses(node, &medium);
         let record = &mut self.disks[node];
