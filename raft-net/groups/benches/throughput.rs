@@ -7,51 +7,26 @@
 //! Such a state machine needs a job on the thread pool and a further turn for each command, so it gains nothing from applying in place.
 #![allow(clippy::float_arithmetic, reason = "it prints rates and ratios")]
 
-use std::collections::BTreeMap;
-use std::net::UdpSocket;
+mod cluster;
+
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use raft_net_groups::raft_net::secure::ClusterSecret;
-use raft_net_groups::raft_net::{Consistency, NodeConfig, NodeId, Plain, PlainMachine, Span, directory};
-use raft_net_groups::{Group, GroupNode, GroupsConfig, Seat};
-use serde::{Deserialize, Serialize};
+use raft_net_groups::Group;
+use raft_net_groups::raft_net::{Consistency, Span};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
+
+use self::cluster::{Fallible, all, create_group, folder_on_disk, start};
 
 const USAGE: &str = "usage: throughput [--groups 1000] [--window 1] [--seconds 3] [--heartbeat-ms 100] [--pairs 5] [--beside PROGRAM]";
 const VALUE_BYTES: usize = 256;
 const KEYS: u64 = 16;
 /// Sessions open, and congestion windows grow, in this time.
 const WARM_UP: Duration = Duration::from_secs(1);
-
-type Fallible<T> = Result<T, Box<dyn std::error::Error + Send + Sync>>;
-
-/// A small key-value store that counts its writes.
-#[derive(Clone, Default, Serialize, Deserialize)]
-struct Shard {
-    values: BTreeMap<u64, String>,
-    writes: u64,
-}
-
-impl PlainMachine for Shard {
-    type Command = (u64, String);
-    type Response = ();
-    type Query = ();
-    type Answer = u64;
-
-    fn apply(&mut self, (key, value): (u64, String)) {
-        self.values.insert(key, value);
-        self.writes += 1;
-    }
-
-    fn query(&self, (): ()) -> u64 {
-        self.writes
-    }
-}
 
 struct Settings {
     groups: u64,
@@ -111,8 +86,7 @@ fn compare(settings: &Settings, programs: [&Path; 2]) -> Fallible<()> {
 }
 
 async fn measure(settings: &Settings) -> Fallible<()> {
-    // The directory for temporary files is often in memory, where a sync does nothing.
-    let folder = tempfile::tempdir_in(std::env::current_exe()?.with_file_name(""))?;
+    let folder = folder_on_disk()?;
     let nodes = start(folder.path(), Span::from_millis(settings.heartbeat_ms)).await?;
     let groups = all((0..settings.groups).map(|tag| create_group(nodes.clone(), tag)).collect()).await?;
 
@@ -148,38 +122,4 @@ async fn measure(settings: &Settings) -> Fallible<()> {
     // Without a handover, which would only take time.
     drop(nodes);
     Ok(())
-}
-
-async fn start(folder: &Path, heartbeat: Span) -> Fallible<Vec<GroupNode<Plain<Shard>>>> {
-    let folders = [1, 2, 3].map(|id| (NodeId(id), folder.join(id.to_string())));
-    directory::initialise_set(&folders)?;
-    let sockets: Vec<_> = (0..3).map(|_| UdpSocket::bind("127.0.0.1:0")).collect::<Result<_, _>>()?;
-    let addresses: Vec<_> = sockets.into_iter().map(|it| it.local_addr()).collect::<Result<_, _>>()?;
-    let addresses: BTreeMap<_, _> = (1..).map(NodeId).zip(addresses).collect();
-    let (secret, mut nodes) = (ClusterSecret::generate()?, Vec::new());
-    for (id, folder) in folders {
-        let mut root = NodeConfig::new(folder, id, addresses[&id], secret.clone().into());
-        root.addresses = addresses.clone();
-        root.replica.raft.heartbeat_interval = heartbeat;
-        root.replica.raft.election_timeout = Span(10 * heartbeat.0);
-        let mut config = GroupsConfig::new(root);
-        // Each client stays at the leader of its group.
-        config.options.balances_leaders = false;
-        let empty = |_: &Seat| Plain(Shard::default());
-        nodes.push(GroupNode::start(config, Plain(Shard::default()), empty).await?.0);
-    }
-    Ok(nodes)
-}
-
-/// Returns the handle of the group at its leader.
-async fn create_group(nodes: Vec<GroupNode<Plain<Shard>>>, tag: u64) -> Fallible<Group<Plain<Shard>>> {
-    let node = |offset: usize| &nodes[(tag as usize + offset) % nodes.len()];
-    let group = node(0).found(tag).await?;
-    node(1).enter(group.id(), tag, None).await?;
-    node(2).enter(group.id(), tag, None).await?;
-    Ok(group)
-}
-
-async fn all<T: 'static>(tasks: JoinSet<Fallible<T>>) -> Fallible<Vec<T>> {
-    tasks.join_all().await.into_iter().collect()
 }
