@@ -34,7 +34,7 @@ pub(crate) fn decode_all<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, p
 pub(crate) fn number(value: u64, out: &mut Vec<u8>) {
     match value {
         ..0x80 => out.push(value as u8),
-        ..0x4000 => out.extend_from_slice(&[value as u8 | 0x80, (value >> 7) as u8]),
+        0x80..0x4000 => out.extend_from_slice(&[value as u8 | 0x80, (value >> 7) as u8]),
         _ => long_number(value, out),
     }
 }

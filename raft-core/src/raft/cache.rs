@@ -120,13 +120,15 @@ impl Cache {
         position: usize,
         count: usize,
     ) -> impl ExactSizeIterator<Item = &Entry> + Clone {
-        let (mut part, mut place) = self.locate(position);
+        let (mut part, place) = self.locate(position);
+        let mut rest = self.parts.get(part).map_or(&[][..], |first| &first.entries()[place..]);
         // With a range, the iterator knows its length, and a block is collected in one allocation.
         (0..count).map(move |_| {
-            let entries = self.parts[part].entries();
-            let entry = &entries[place];
-            (part, place) = if place + 1 < entries.len() { (part, place + 1) } else { (part + 1, 0) };
-            entry
+            if rest.is_empty() {
+                part += 1;
+                rest = self.parts[part].entries();
+            }
+            rest.split_off_first().expect("no part is empty")
         })
     }
 

@@ -116,7 +116,7 @@ impl Log {
         }
         let is_new = table.generation == 0;
         let mut log = Log::new(manifest, table, segment_bytes, batch_bytes_max);
-        log.streams.extend(rows.into_iter().map(|(slot, row)| (slot, Stream::new(row).into())));
+        log.streams.extend(rows.into_iter().map(|(slot, row)| (slot, Stream::new(row))));
         let mut found = Recovered {
             log,
             ops: Vec::new(),

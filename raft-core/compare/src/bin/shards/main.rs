@@ -32,7 +32,7 @@
 //! | finding a group | by its id, in maps | by its number, in an array |
 //! | timers | one queue; idle groups become quiescent | each group gets a tick in each heartbeat interval |
 //! | retries | after 500 ms, and the rollback check may take 5 s. Both are longer than the defaults | after a heartbeat; no rollback check |
-//! | applying | within the replica's turn, by `poll_action_applying` | in the `Ready` loop |
+//! | applying | within the replica's visit, by `poll_action_applying` | in the `Ready` loop |
 //! | a snapshot | a file, with its own syncs | a value in the next batch; never sent |
 //! | freeing files | collection | `purge_expired_files` at each tick |
 //! | first members | the first node adds two voters, so the log begins with configurations. Meanwhile the clocks skip idle time | three voters from the start |
@@ -51,7 +51,7 @@
 //! | `--datagram BYTES` | 1,200 | the datagrams of raft-groups |
 //! | `--cache BYTES` | 16,384 | the applied entries that a leader of raft-groups keeps in memory for followers that lack them |
 //!
-//! # Why raft-groups is slower
+//! # Where the time of raft-groups goes
 //! `work groups` runs the same load in one thread and in virtual time, so that `.ci/costs` can count its instructions:
 //!
 //! ```sh
@@ -59,10 +59,9 @@
 //! valgrind --tool=callgrind --cache-sim=yes --LL=1048576,16,64 --toggle-collect='*Lockstep*::commit' target/release/work groups 1000 1 10000
 //! ```
 //!
-//! A command costs about 51,000 instructions on three nodes: 30 % in Raft and `Replica`, 27 % in the rest of the groups' turns, 20 % in
-//! encoding and the link, 10 % in the shared log, and the rest in applying and the host. A smaller replica would not close the gap, because
-//! even with 12 groups, which fit in the processor's cache, a command takes about as long as it takes the peer with 1,000 groups. Appends
-//! and acknowledgements would have to bypass `Replica`, which would mean a second implementation of the commit and durability rules.
+//! A command costs about 35,000 instructions and 11 allocations on three nodes. No function has more than a tenth of them. With 10,000
+//! groups, most of the time goes to cache misses and the allocator. A round of all groups then also exceeds one batch, so most writes wait
+//! in their replica's queue, and cost it a further visit.
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "a host has clocks and threads")]
 
 mod clients;
