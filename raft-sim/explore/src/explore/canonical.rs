@@ -70,7 +70,7 @@ pub(super) struct Canonical {
     matters: Matters,
     /// The server's clock.
     now: u64,
-    /// The number of the last durable write. A state has it before the numbers of any other writes.
+    /// The number of the last durable write.
     durable: u64,
     /// The places that the servers have.
     permutation: Permutation,
@@ -130,6 +130,12 @@ impl Canonical {
             },
             Data::Tuple { values } => values.iter().for_each(|value| self.add_value(value)),
             Data::Struct { fields } => {
+                // The order of the core's fields serves the processor's cache, so other writes may come before the durable one.
+                if let Some((_, durability)) = fields.iter().find(|(_, value)| is_named(value, "Durability"))
+                {
+                    self.durable =
+                        number_in(field_in(durability, "durable").expect("it knows its durable write"));
+                }
                 fields.iter().for_each(|(field, value)| self.add_field(name, field, value))
             }
         }
@@ -138,7 +144,6 @@ impl Canonical {
     fn add_field(&mut self, of: &str, field: &str, value: &Value<'_>) {
         match (of, field) {
             _ if !self.matters.has(of, field) => {}
-            ("Durability", "durable") => self.durable = number_in(value),
             ("Stopwatch", "took") => self.add_plain(&(number_in(value) / HEARTBEAT.0)),
             (_, "election_deadline") => {
                 self.add_value(value);
@@ -199,6 +204,12 @@ fn first_in<'v>(value: &'v Value<'v>) -> Option<&'v Value<'v>> {
         },
         _ => None,
     }
+}
+
+fn field_in<'v>(value: &'v Value<'v>, name: &str) -> Option<&'v Value<'v>> {
+    let Value::Struct(named) = value else { return None };
+    let Data::Struct { fields } = &named.data else { return None };
+    fields.iter().find(|(field, _)| field == name).map(|(_, value)| value)
 }
 
 /// The number with which a value begins.

@@ -15,7 +15,7 @@ const SIZES: [(&str, [usize; 4]); 8] = [
     ("restart", [213_911, 29, 3_624, 237]),
     ("read", [24_413, 20, 1_343, 112]),
     ("member", [53_659, 29, 2_451, 71]),
-    ("damage", [23_284, 23, 807, 56]),
+    ("damage", [22_584, 23, 779, 56]),
     ("rivals", [89_997, 22, 389, 94]),
 ];
 
@@ -24,7 +24,7 @@ const SIZES: [(&str, [usize; 4]); 8] = [
 fn long_every_order_of_events_in_the_small_worlds_keeps_the_rules() {
     let small = || models::all().into_iter().filter(|model| !model.is_large);
     assert_eq!(Vec::from_iter(small().map(|model| model.name)), SIZES.map(|(name, _)| name));
-    let states_max = short_or_full(24_000, usize::MAX);
+    let states_max = short_or_full(23_000, usize::MAX);
     let (mut found, mut expected) = (Vec::new(), Vec::new());
     for (model, (name, size)) in small().zip(SIZES).filter(|(_, (_, size))| size[0] < states_max) {
         let (verdict, Progress { states, depth, servers, messages, .. }) =
