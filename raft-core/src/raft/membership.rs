@@ -454,8 +454,11 @@ impl Change {
         };
         let could_elect = self.target.is_forced || target.elects(|member| leader.vote_of(node, member));
         let can_commit = self.target.is_forced || target.is_quorum(serves) || is_no_worse();
+        // A voter with a damaged state helps to commit, but needs the snapshot of a voter that stays.
+        let has_state = |member| leader.has_answered(node, member) && !leader.knows_damaged(node, member);
+        let keeps_a_state = self.target.is_forced || target.voters.iter().any(has_state);
         self.held_since = (have_newcomers_come && could_elect).then(|| self.held_since.unwrap_or(node.now));
-        if have_newcomers_come && could_elect && can_commit {
+        if have_newcomers_come && could_elect && can_commit && keeps_a_state {
             Step::Append(self.target.joint(present))
         } else if have_newcomers_come && self.voters.iter().any(|voter| voter.through > node.log.last().index)
         {

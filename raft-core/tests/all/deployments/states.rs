@@ -47,6 +47,24 @@ fn restart_without_state(cluster: &mut Cluster, id: u64) {
 }
 
 #[test]
+fn the_last_intact_state_is_removed_only_after_the_damaged_ones_are_repaired() {
+    for damaged in [&[2][..], &[2, 3]] {
+        let mut cluster = Cluster::local(1 + damaged.len() as u64);
+        cluster.network.drops = |envelope| matches!(envelope.message, Message::SnapshotChunk(_));
+        damage_states(&mut cluster, damaged);
+        cluster.run(200);
+        cluster.change_voters(1, damaged).unwrap();
+        cluster.run(1_000);
+        assert!(cluster.at(1).raft().configuration().voters.iter().any(|voter| voter.id == NodeId(1)));
+        cluster.network.drops = |_| false;
+        assert_eq!(cluster.change_outcome(), ChangeOutcome::Done);
+        cluster.run_until(|cluster| cluster.leader().is_some_and(|leader| leader != 1));
+        assert!(damaged.iter().all(|id| cluster.read(*id) == [1]));
+    }
+}
+
+/// The leader does not learn of the damage.
+#[test]
 fn a_damaged_state_that_becomes_the_only_voter_stops_and_is_rebuilt() {
     let mut cluster = Cluster::local(2);
     cluster.network.drops = |envelope| matches!(envelope.message, Message::SnapshotRequest(_));
