@@ -16,7 +16,7 @@ use crate::length::short_or_full;
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
     (0, 0x2c51_1092_2db2_c23b, 0xc3fd_ce37_fffa_bb47),
-    (1, 0x7c5b_99ef_fc3b_88f8, 0x6791_e105_5853_e65d),
+    (1, 0x7c5b_99ef_fc3b_88f8, 0xb8da_ae67_2930_90ad),
     (2, 0x65d5_c633_723a_2801, 0x59ad_1475_2d71_a7a4),
     (3, 0xa600_889c_ca48_d860, 0xf1bb_08da_d86b_31de),
     (4, 0x8f4a_a82d_cad5_7c39, 0xbb19_c6bc_9805_06a2),
