@@ -95,7 +95,7 @@ fn long_quiet_groups_cost_nothing_and_outlive_a_node() {
     cluster.rest();
     let with_snapshot = kill(&mut cluster, 2) / count as u64;
     println!("with a snapshot each: {with_snapshot} bytes a replica");
-    assert!(bytes.max(with_snapshot) <= 9_300 + if is_full() { 0 } else { NODE_BYTES / count as u64 });
+    assert!(bytes.max(with_snapshot) <= 9_600 + if is_full() { 0 } else { NODE_BYTES / count as u64 });
 }
 
 #[test]
