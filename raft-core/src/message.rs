@@ -219,9 +219,21 @@ pub struct FollowerState {
     /// For how long after it received the answered round the follower helps no other candidate. It is zero if the
     /// follower has leases off.
     pub lease_grant: Span,
-    /// Whether the follower is a new member that has not yet applied the committed log, or whose state may lack data that
-    /// is not in the log. It is not made a voter until an answer denies this.
-    pub is_unready: bool,
+    /// Whether its state machine has the cluster's state.
+    pub state: StateCondition,
+}
+
+/// The condition of a follower's state machine, on which a change of the voters depends.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum StateCondition {
+    /// The follower knows of nothing wrong with it.
+    #[default]
+    Intact,
+    /// The follower is a new member that has not yet applied the committed log, or whose state may lack data that is not
+    /// in the log. It is not made a voter until an answer denies this.
+    Unready,
+    /// The follower waits for a snapshot that replaces its state. A change keeps another voter, which can send one.
+    Damaged,
 }
 
 /// See [`Message::StaleTerm`].

@@ -19,6 +19,8 @@
 //! - The newcomers and a majority of the target must keep up with the log and be fit (`fitness.rs`), unless no majority
 //!   is fit at present. A fit voter, or the leader, is removed only if a fit voter stays.
 //! - Each newcomer must have said that its state is the cluster's, because newcomers could outvote the only complete state.
+//! - A voter with an intact state must stay, because a damaged state is repaired only by the snapshot of another voter. If that is
+//!   not the leader, the voter must say so in answer to a heartbeat that left after the change had begun.
 //! - A voter with a slow disk must not become necessary. If a majority acknowledges within an election timeout at
 //!   present, a majority of the target must too. The leader uses empty entries to time a voter that was slow or has
 //!   been idle for long.
@@ -69,6 +71,8 @@ pub(super) struct Change {
     /// A majority must answer this round before the change is done. It matters if there is nothing to commit: another leader may
     /// have changed the members long ago.
     round: Round,
+    /// What a voter has said of its state before this round may be outdated.
+    states_from: Round,
     /// Why the change is given up. The newcomers are removed again.
     given_up: Option<ChangeOutcome>,
 }
@@ -243,6 +247,10 @@ impl Leader {
             self.begin_round(node);
             round = self.round;
         }
+        let states_from = self.round.next();
+        if !target.is_forced && !has_own_state(node, &target.voters) {
+            self.begin_round(node);
+        }
         self.change = Some(Box::new(Change {
             id,
             target,
@@ -252,6 +260,7 @@ impl Leader {
             held_since,
             deadline,
             round,
+            states_from,
             given_up,
         }));
         self.advance_membership(node);
@@ -399,6 +408,11 @@ impl Leader {
     }
 }
 
+/// Whether this node is one of the voters, and its state is intact.
+fn has_own_state(node: &Node, voters: &MemberSet) -> bool {
+    voters.contains(node.identity.member) && !node.applying.is_damaged()
+}
+
 impl Change {
     fn ends_at(&self, node: &Node) -> Instant {
         self.held_since
@@ -454,9 +468,12 @@ impl Change {
         };
         let could_elect = self.target.is_forced || target.elects(|member| leader.vote_of(node, member));
         let can_commit = self.target.is_forced || target.is_quorum(serves) || is_no_worse();
-        // A voter with a damaged state helps to commit, but needs the snapshot of a voter that stays.
-        let has_state = |member| leader.has_answered(node, member) && !leader.knows_damaged(node, member);
-        let keeps_a_state = self.target.is_forced || target.voters.iter().any(has_state);
+        let is_intact = |peer: &Progress| peer.intact_in >= Some(self.states_from);
+        let has_state =
+            |member| leader.has_answered(node, member) && leader.peer(member).is_some_and(is_intact);
+        let keeps_a_state = self.target.is_forced
+            || has_own_state(node, &target.voters)
+            || target.voters.iter().any(has_state);
         self.held_since = (have_newcomers_come && could_elect).then(|| self.held_since.unwrap_or(node.now));
         if have_newcomers_come && could_elect && can_commit && keeps_a_state {
             Step::Append(self.target.joint(present))

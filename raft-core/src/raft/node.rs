@@ -96,7 +96,7 @@ pub(super) struct Node {
     /// The host keeps the rest of the disk in reserve.
     pub(super) is_disk_low: bool,
     pub(super) lag: super::fitness::Lag,
-    /// See [`FollowerState::is_unready`](crate::message::FollowerState::is_unready).
+    /// See [`StateCondition::Unready`](crate::message::StateCondition::Unready).
     pub(super) is_unready: bool,
     /// The state is on disk: see `checkpoints.rs`.
     pub(super) uses_checkpoints: bool,

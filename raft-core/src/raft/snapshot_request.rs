@@ -143,11 +143,6 @@ impl Leader {
         self.requesters.iter().any(|requester| requester.member == member)
     }
 
-    /// As [`is_requester`](Leader::is_requester), but the member may also be this leader.
-    pub(super) fn knows_damaged(&self, node: &Node, member: Member) -> bool {
-        if member == node.identity.member { node.applying.is_damaged() } else { self.is_requester(member) }
-    }
-
     pub(super) fn requester_mut(&mut self, member: Member) -> Option<&mut Progress> {
         let requester = self.requesters.iter_mut().find(|requester| requester.member == member);
         requester.map(|requester| &mut requester.progress)

@@ -11,7 +11,7 @@ use bytes::Bytes;
 
 use crate::encode;
 use crate::entry::{Entries, Entry, Payload};
-use crate::message::{Append, AppendAcknowledgement, Envelope, FollowerState, Message};
+use crate::message::{Append, AppendAcknowledgement, Envelope, FollowerState, Message, StateCondition};
 use crate::raft::ranges::EntryRange;
 use crate::types::{
     Boot, ClusterId, Epoch, FeatureLevel, Incarnation, Index, LogId, Member, NodeId, Round, Span, Term,
@@ -22,6 +22,9 @@ use crate::wire::canonical;
 const APPEND: u64 = 4;
 const ACKNOWLEDGEMENT: u64 = 5;
 const COMMAND: u64 = 1;
+/// In the order of the variants.
+const CONDITIONS: [StateCondition; 3] =
+    [StateCondition::Intact, StateCondition::Unready, StateCondition::Damaged];
 /// A vector with room for more entries is not reused.
 const SPARE_ENTRIES_MAX: usize = 1_024;
 
@@ -34,8 +37,8 @@ pub fn append_envelope(envelope: &Envelope, out: &mut Vec<u8>) {
             append_numbers([ACKNOWLEDGEMENT, m.term.0], out);
             encode::number(m.round.0, out);
             encode::number(m.matched.0, out);
-            let FollowerState { feature_level, lease_grant, is_unready } = m.follower;
-            append_numbers([feature_level.0.into(), lease_grant.0, is_unready.into()], out);
+            let FollowerState { feature_level, lease_grant, state } = m.follower;
+            append_numbers([feature_level.0.into(), lease_grant.0, state as u64], out);
         }
         Message::Append(m) => append_envelope_with(envelope, m.entries.iter(), out),
         message => {
@@ -131,13 +134,11 @@ fn read_frequent(mut bytes: &[u8], out: &mut Message, spare: &mut Vec<Entry>) ->
     let (term, round) = (Term(term), Round(read_number(&mut bytes)?));
     if kind == ACKNOWLEDGEMENT {
         let matched = Index(read_number(&mut bytes)?);
-        let [level, grant, unready @ 0..=1] = read_numbers(&mut bytes).filter(|_| bytes.is_empty())? else {
-            return None;
-        };
+        let [level, grant, state] = read_numbers(&mut bytes).filter(|_| bytes.is_empty())?;
         let follower = FollowerState {
             feature_level: FeatureLevel(level.try_into().ok()?),
             lease_grant: Span(grant),
-            is_unready: unready == 1,
+            state: *CONDITIONS.get(usize::try_from(state).ok()?)?,
         };
         *out = Message::AppendAcknowledgement(AppendAcknowledgement { term, round, matched, follower });
         return Some(());
@@ -236,7 +237,7 @@ mod tests {
                 let follower = FollowerState {
                     feature_level: FeatureLevel(n[11] as _),
                     lease_grant: Span(n[0]),
-                    is_unready: n[12] % 2 == 1,
+                    state: CONDITIONS[n[12] as usize % 3],
                 };
                 Message::AppendAcknowledgement(AppendAcknowledgement {
                     term,

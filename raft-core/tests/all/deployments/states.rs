@@ -4,7 +4,7 @@ use std::assert_matches;
 
 use raft_core::message::Message;
 use raft_core::replica::{ReplicaConfig, StopReason};
-use raft_core::{Advice, ChangeOutcome, Config, NodeId};
+use raft_core::{Advice, ChangeOutcome, Config, NodeId, Target};
 
 use super::settings;
 use crate::cluster::{Cluster, Command, Counter, filler};
@@ -63,13 +63,41 @@ fn the_last_intact_state_is_removed_only_after_the_damaged_ones_are_repaired() {
     }
 }
 
-/// The leader does not learn of the damage.
+/// All requests for a snapshot are lost, and the last answer before the change has said that the state is intact.
+#[test]
+fn a_leader_that_has_not_heard_of_the_damage_keeps_the_last_intact_state() {
+    let mut cluster = Cluster::local(2);
+    cluster.network.drops = |envelope| matches!(envelope.message, Message::SnapshotRequest(_));
+    damage_states(&mut cluster, &[2]);
+    cluster.change_voters(1, &[2]).unwrap();
+    assert_eq!(cluster.change_outcome(), ChangeOutcome::TimedOut);
+    assert_eq!(cluster.read(1), [1]);
+}
+
+/// The change can begin between two of its attempts to hand over.
+#[test]
+fn a_damaged_leader_does_not_remove_the_last_intact_state() {
+    let mut cluster = Cluster::local(2);
+    cluster.network.drops = |envelope| match envelope.message {
+        Message::PreVote(_) => envelope.from.id == NodeId(1),
+        ref message => matches!(message, Message::SnapshotRequest(_) | Message::TimeoutNow(_)),
+    };
+    damage_states(&mut cluster, &[2]);
+    cluster.start(1);
+    cluster.run_until(|cluster| cluster.leader() == Some(2));
+    cluster.run_until(|cluster| cluster.change_voters(2, &[2]).is_ok());
+    assert_ne!(cluster.change_outcome(), ChangeOutcome::Done);
+    assert_eq!(cluster.at(2).raft().configuration().voters.len(), 2);
+}
+
+/// A forced change does not wait for the repair.
 #[test]
 fn a_damaged_state_that_becomes_the_only_voter_stops_and_is_rebuilt() {
     let mut cluster = Cluster::local(2);
     cluster.network.drops = |envelope| matches!(envelope.message, Message::SnapshotRequest(_));
     damage_states(&mut cluster, &[2]);
-    cluster.change_voters(1, &[2]).unwrap();
+    let (now, voter) = (cluster.now, cluster.at(2).raft().identity().member);
+    cluster.at(1).change_membership(now, Target { is_forced: true, ..Target::of_voters([voter]) }).unwrap();
     assert_eq!(cluster.change_outcome(), ChangeOutcome::Done);
     cluster.run_until(|cluster| cluster.at(2).stopped().is_some());
     restart_without_state(&mut cluster, 2);

@@ -85,7 +85,8 @@ fn message() -> impl Strategy<Value = Message> {
                     matched: index,
                     follower: FollowerState {
                         feature_level: FeatureLevel::LATEST,
-                        is_unready: b % 2 == 1,
+                        state: [StateCondition::Intact, StateCondition::Unready, StateCondition::Damaged]
+                            [b as usize % 3],
                         lease_grant: Span(c),
                     },
                 }),
@@ -103,7 +104,8 @@ fn message() -> impl Strategy<Value = Message> {
                     is_quiet: yes,
                     follower: FollowerState {
                         feature_level: FeatureLevel::LATEST,
-                        is_unready: b % 2 == 1,
+                        state: [StateCondition::Intact, StateCondition::Unready, StateCondition::Damaged]
+                            [b as usize % 3],
                         lease_grant: Span(c),
                     },
                 }),
