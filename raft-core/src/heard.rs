@@ -1,7 +1,6 @@
 //! What members know of each other's promises. A data directory may be set back to an older state: a restored backup, a virtual
 //! machine's snapshot, a copied disk. Nothing in it shows that, but the other members remember more than it holds.
 
-use alloc::borrow::ToOwned;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
 
@@ -75,7 +74,9 @@ impl Knowledge {
         self.commit = news.commit;
         self.has_other_voters = news.has_other_voters;
         if let Some(heard) = news.heard {
-            heard[..].clone_into(&mut self.heard);
+            self.heard.clear();
+            self.heard.reserve_exact(heard.len());
+            self.heard.extend_from_slice(&heard);
         }
     }
 }

@@ -39,6 +39,7 @@ mod shared;
 #[cfg(feature = "groups")]
 pub(crate) mod shared_bootstrap;
 mod snapshots;
+mod start;
 mod state_machine;
 mod stop;
 pub mod store;
@@ -69,6 +70,8 @@ pub use self::request::{Outcome, OutcomeOf, SessionId, SessionRequest, Ticket};
 pub use self::room::DiskUse;
 pub use self::scrub::Scrubber;
 pub use self::snapshots::{LoadJob, LoadOutcome, RestoreJob, RestoredState, SnapshotJob};
+#[doc(hidden)]
+pub use self::start::Template;
 pub use self::state_machine::StateMachine;
 pub use self::stored_state::read_state;
 pub use self::time::{Now, Time};
@@ -90,13 +93,11 @@ use self::tickets::Tickets;
 use self::time::Stamps;
 use self::types::Program;
 use crate::action::{Action, Status};
-use crate::config::ConfigError;
-use crate::error::{RestoreError, Violation};
+use crate::error::Violation;
 use crate::journal::Journal;
 use crate::message::{Envelope, Message, RequestVote};
 use crate::raft::Raft;
 use crate::types::{Index, Instant, LogId, Member, Term};
-use crate::write::Restored;
 
 /// A complete cluster member without I/O: the consensus core, the log, client sessions and your state machine.
 ///
@@ -277,86 +278,6 @@ pub struct Replica<S: StateMachine> {
 }
 
 impl<S: StateMachine> Replica<S> {
-    /// Starts a member that calls its state machine directly from `poll_action`. The state machine must therefore be
-    /// fast. For a slow state machine, use [`detached`](Replica::detached).
-    ///
-    /// The member starts from the data on its disk. Pass the empty state as `state`. A snapshot on disk replaces that
-    /// state, and the log entries are then applied as soon as they are known to be committed.
-    ///
-    /// Use a new random `seed` for each start. It distinguishes two starts that have the same boot number.
-    ///
-    /// # Errors
-    /// The settings are invalid, a type of the state machine cannot be read back from storage, or this version can't
-    /// start from the data on the disk.
-    pub fn new(
-        config: ReplicaConfig,
-        journal: Journal,
-        disk: Restored,
-        mut state: S,
-        now: Instant,
-        seed: u64,
-    ) -> Result<Replica<S>, RestoreError> {
-        let checks = CommandChecks::of::<S>(Program::of(&mut state, &config));
-        let replica = Replica::without_applier(config, journal, disk, checks, now, seed)?;
-        let mut applier = Applier::empty(state, replica.owner(), replica.program());
-        if applier.state.store().is_some() {
-            let rule = "must be started by Replica::detached";
-            return Err(RestoreError::Config(ConfigError { setting: "a state on disk", rule }));
-        }
-        let mut replica = Replica { glance: applier.glance(), applier: Some(Box::new(applier)), ..replica };
-        replica.note_lag();
-        Ok(replica)
-    }
-
-    fn without_applier(
-        config: ReplicaConfig,
-        journal: Journal,
-        disk: Restored,
-        checks: CommandChecks,
-        now: Instant,
-        seed: u64,
-    ) -> Result<Replica<S>, RestoreError> {
-        config.validate().map_err(RestoreError::Config)?;
-        checks.program.check().map_err(RestoreError::Types)?;
-        let raft = Raft::new(config.raft.clone(), disk, now, seed)?;
-        let term = raft.term();
-        let started_from = raft.snapshot_last().index;
-        let is_new = started_from == Index(0) && !raft.configuration().is_voter(raft.identity().member);
-        let digests = Digests::new(started_from, now, is_new && config.digest_every > 0);
-        Ok(Replica {
-            applier: None,
-            backlog: None,
-            checks,
-            glance: Glance::default(),
-            stamps: Stamps::new(now),
-            expiry: Expiry::default(),
-            raft,
-            journal,
-            tickets: Tickets::new(config.tickets_max),
-            admission: Admission::default(),
-            dedup: ForwardDedup::default(),
-            unsettled: None,
-            digests,
-            out: VecDeque::new(),
-            applied: Index(0),
-            misfit: None,
-            reading: now,
-            now,
-            first_led: None,
-            shapes_logged_in: None,
-            term,
-            unseen_through: Index(0),
-            restoring: None,
-            snapshotting: None,
-            snapshot_wanted: false,
-            put_off: None,
-            refused: None,
-            is_damaged: false,
-            stopped: None,
-            config: Arc::new(config),
-        })
-    }
-
     /// Handles a message from the network.
     ///
     /// # Errors

@@ -7,10 +7,6 @@ use core::ops::Index;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A queue on the heap with at most this capacity moves back when it has become short. A larger one has seen a burst, and keeps its
-/// room for the next one.
-const RETURNS_UP_TO: usize = 8;
-
 /// First in, first out. Up to `N` items need no allocation.
 ///
 /// A group with one command in flight has one or two items in each of its queues. With thousands of groups, an allocation for each
@@ -27,6 +23,10 @@ pub(crate) struct ShortQueue<T, const N: usize> {
 }
 
 impl<T, const N: usize> ShortQueue<T, N> {
+    /// A queue on the heap that has not outgrown this capacity moves back when it has become short. A larger one has seen a burst, and
+    /// keeps its room for the next one.
+    const FIRST_CAPACITY: usize = 2 * N + 2;
+
     pub(crate) const fn new() -> ShortQueue<T, N> {
         ShortQueue { len: 0, spilled: None, inline: [const { None }; N] }
     }
@@ -77,7 +77,7 @@ impl<T, const N: usize> ShortQueue<T, N> {
     pub(crate) fn push_back(&mut self, item: T) {
         match (&mut self.spilled, self.inline.get_mut(self.len)) {
             (None, Some(place)) => fill(place, Some(item)),
-            (None, None) => return self.on_heap(|items| items.push_back(item)),
+            (None, None) => self.spill().push_back(item),
             (Some(items), _) => items.push_back(item),
         }
         self.len += 1;
@@ -123,19 +123,24 @@ impl<T, const N: usize> ShortQueue<T, N> {
     /// Moves the items to the heap, for an operation that is rare or concerns many of them.
     #[inline(never)]
     pub(crate) fn on_heap<R>(&mut self, change: impl FnOnce(&mut VecDeque<T>) -> R) -> R {
-        let items = self.spilled.get_or_insert_with(|| {
-            let mut items = VecDeque::with_capacity(2 * N);
-            items.extend(self.inline.iter_mut().map_while(Option::take));
-            Box::new(items)
-        });
+        let items = self.spill();
         let result = change(items);
         self.len = items.len();
         result
     }
 
+    #[inline(never)]
+    fn spill(&mut self) -> &mut VecDeque<T> {
+        self.spilled.get_or_insert_with(|| {
+            let mut items = VecDeque::with_capacity(Self::FIRST_CAPACITY);
+            items.extend(self.inline.iter_mut().map_while(Option::take));
+            Box::new(items)
+        })
+    }
+
     #[inline(always)]
     fn return_if_short(&mut self) {
-        if self.len < N && self.heap_capacity() <= RETURNS_UP_TO {
+        if self.len < N && self.heap_capacity() <= Self::FIRST_CAPACITY {
             self.shrink_to_fit();
         }
     }

@@ -2,6 +2,8 @@
 
 use core::hash::Hash;
 
+use raft_core::shared::prefetch;
+
 use crate::Map;
 
 /// A key, with the position that it had in its map. The removal of another key may have moved it since.
@@ -31,6 +33,15 @@ impl<K: Copy + Eq + Hash> Handle<K> {
     #[inline]
     pub(crate) fn get_mut<V>(self, map: &mut Map<K, V>) -> Option<&mut V> {
         self.position(map).map(|position| &mut map[position])
+    }
+
+    /// Prefetches the key and the value at the old position.
+    #[inline]
+    pub(crate) fn prefetch<V>(self, map: &Map<K, V>) {
+        if let Some((key, value)) = map.get_index(self.position as usize) {
+            prefetch(key);
+            prefetch(value);
+        }
     }
 
     /// The value at the old position, which is enough for a prefetch. Finding it reads nothing of the map's contents.

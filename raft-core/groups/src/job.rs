@@ -4,6 +4,7 @@ mod scope;
 
 use alloc::boxed::Box;
 use alloc::string::String;
+use alloc::sync::Arc;
 use alloc::vec::Vec;
 use core::mem;
 use core::time::Duration;
@@ -12,8 +13,8 @@ use raft_core::LoadRequest;
 use raft_core::journal::{Directory, DiskOp, ReadFailed, StopMarker, WrittenSnapshot};
 use raft_core::replica::store::StoreError;
 use raft_core::replica::{
-    Applier, HashJob, LoadJob, LoadOutcome, Measured, Replica, ReplicaConfig, SnapshotJob, StateMachine,
-    StopReason, Work, Worked,
+    Applier, HashJob, LoadJob, LoadOutcome, Measured, Replica, SnapshotJob, StateMachine, StopReason,
+    Template, Work, Worked,
 };
 use raft_core::shared::{FirstSnapshot, SharedStart};
 use raft_core::snapshot::Source;
@@ -121,12 +122,14 @@ pub(crate) type Inspection<S> = Box<dyn FnOnce(&mut Applier<S>) + Send>;
 
 pub(crate) struct Start {
     pub(crate) disk: SharedStart,
-    pub(crate) config: ReplicaConfig,
+    pub(crate) template: Arc<Template>,
     pub(crate) files: Vec<u64>,
     pub(crate) seed: u64,
     /// The disk has space for a snapshot that has arrived in part.
     pub(crate) may_resume: bool,
     /// With this, the job only writes the first snapshot of a new log.
+    /// Its directory may have a stop marker.
+    pub(crate) may_be_marked: bool,
     pub(crate) origin: Option<Origin>,
 }
 

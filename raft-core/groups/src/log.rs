@@ -13,6 +13,7 @@
 //!
 //! One batch is under way at a time. It writes the table first, if that has news, and then the segment.
 
+mod batch_limit;
 mod collection;
 mod frames;
 mod layout;
@@ -35,6 +36,7 @@ use raft_core::journal::{Batch, Directory, DiskOp, ReadFailed, SECTOR_BYTES, rea
 use raft_core::shared::{FirstSnapshot, SharedStart, append_numbers, next_epoch};
 use raft_core::{Boot, Configuration, Epoch, HardState, Identity, Index, Knowledge, LogId, Span};
 
+use self::batch_limit::BatchLimit;
 use self::collection::Collection;
 use self::frames::{BLOCK_SECTORS, CONTENT, Draft, bytes_of};
 pub use self::layout::Slot;
@@ -58,7 +60,7 @@ use crate::handle::Handle;
 #[derive(Debug)]
 pub struct Log {
     segment_sectors: u32,
-    batch_bytes_max: usize,
+    batch_limit: BatchLimit,
     manifest: Manifest,
     table: Table,
     streams: Map<Slot, Stream>,
@@ -86,7 +88,7 @@ impl Log {
         let segment_bytes = segment_bytes.max(SEGMENT_BYTES_MIN);
         Log {
             segment_sectors: (segment_bytes / SECTOR_BYTES) as u32,
-            batch_bytes_max: batch_bytes_max as usize,
+            batch_limit: BatchLimit::new(batch_bytes_max as usize),
             manifest,
             table,
             streams: Map::default(),
@@ -279,6 +281,7 @@ impl Log {
         if self.under_way.is_some() {
             return None;
         }
+        self.batch_limit.note_begun(self.batch_bytes());
         let slots = self.write_heads();
         if self.collection.has_copies() {
             self.stage_copies();

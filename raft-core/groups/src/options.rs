@@ -58,8 +58,10 @@ pub struct Options {
     /// writes that exceeds the reserve stops the node. Another program, or a store, that immediately takes all freed
     /// space can also use up that reserve.
     pub segment_bytes: u64,
-    /// Log writes of several groups share one fsync. Once such a batch reaches this size, no further group's writes are
-    /// added to it.
+    /// The most bytes of log writes that share one fsync. A batch exceeds 1 MiB only while the disk is quick.
+    ///
+    /// A vote waits for the batch under way. So the limit starts at 1 MiB, doubles after a quick batch, and is halved
+    /// after one that has taken more than an eighth of the election timeout.
     ///
     /// A single group may fill a quarter of a batch, and always gets at least one write.
     pub batch_bytes_max: u64,
@@ -159,7 +161,7 @@ impl Default for Options {
             },
             groups_max: 65_536,
             segment_bytes: 16 << 20,
-            batch_bytes_max: 1 << 20,
+            batch_bytes_max: 8 << 20,
             log_bytes_max: 512 << 20,
             memory_bytes_max: 256 << 20,
             copies_max: 2,

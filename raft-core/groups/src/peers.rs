@@ -3,6 +3,7 @@
 //! A node is *present* while it is heard, says that it hears this one, and both disks work. No message of a group goes to an absent node,
 //! or is taken from one. So each such fault looks like a dead node, and no late message makes a follower trust one again.
 
+use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::sync::Arc;
 use alloc::vec::Vec;
@@ -249,14 +250,14 @@ impl Peers {
         now: Instant,
         from: NodeId,
         datagram: &[u8],
-        arrived: &mut dyn FnMut(&[u8]) -> Result<(), WireError>,
+        arrived: &mut dyn FnMut(Vec<u8>) -> Result<(), WireError>,
     ) -> Result<(), WireError> {
         let Some(peer) = self.peers.iter_mut().find(|peer| peer.id == from) else { return Ok(()) };
         let mut result = peer.error.take().map_or(Ok(()), Err);
-        let mut arrived = |bundle: &[u8]| {
-            result = result.and(match record::split(bundle) {
+        let mut arrived = |bundle: Cow<'_, [u8]>| {
+            result = result.and(match record::split(&bundle) {
                 Some((PING, body, [])) => decode(body).map(|ping| peer.said = ping),
-                Some(_) | None => arrived(bundle),
+                Some(_) | None => arrived(bundle.into_owned()),
             })
         };
         peer.link.handle_datagram(now, datagram, self.message_bytes_max, &mut arrived)?;

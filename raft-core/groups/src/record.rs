@@ -3,9 +3,12 @@
 use alloc::vec::Vec;
 
 pub(crate) use raft_core::shared::append_value as encode;
+use raft_core::shared::prefetch_bytes;
 use serde::Deserialize;
 
 pub(crate) const HEADER_BYTES: usize = 5;
+/// A record prefetches the bytes of a later one, which begins so far ahead.
+const PREFETCH_AHEAD: usize = 1 << 10;
 
 /// Appends a record with the body that `write` appends.
 #[inline]
@@ -15,6 +18,11 @@ pub(crate) fn push(out: &mut Vec<u8>, kind: u8, write: impl FnOnce(&mut Vec<u8>)
     write(out);
     let length = u32::try_from(out.len() - start - HEADER_BYTES).expect("the options bound each record");
     out[start + 1..start + HEADER_BYTES].copy_from_slice(&length.to_le_bytes());
+    // Stores that miss the cache hold up the loads after them.
+    prefetch_bytes(
+        out.as_ptr().wrapping_add(start + PREFETCH_AHEAD),
+        (out.len() - start).min(PREFETCH_AHEAD),
+    );
 }
 
 /// The kind and the body of the first record, and the bytes after it.

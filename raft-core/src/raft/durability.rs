@@ -406,8 +406,11 @@ impl Durability {
     pub(crate) fn poll_held(&mut self, term: Term) -> Option<Envelope> {
         self.held
             .retain(|held| held.term == term || matches!(held.envelope.message, Message::RecallAnswer(_)));
-        let ready = self.held.iter().position(|held| held.needs <= self.durable)?;
-        self.held.remove(ready).map(|held| held.envelope)
+        let ready = self.held.iter().position(|held| held.needs <= self.durable);
+        let released = ready.and_then(|at| self.held.remove(at));
+        // Few messages are ever held, and each poll asks whether one is.
+        self.held.free_if_empty();
+        released.map(|held| held.envelope)
     }
 
     /// Whether a write was handed out, and is not durable.

@@ -76,6 +76,7 @@ impl Promises {
             None => {
                 // Members that left are forgotten, or each new incarnation would take memory for ever.
                 self.heard.retain(|(of, _)| present.names(*of));
+                self.heard.reserve_exact(1);
                 self.heard.push((member, Heard { boot: seen, ..Heard::default() }));
                 self.has_news = true;
             }

@@ -22,11 +22,13 @@ impl<T> Default for Queue<T> {
 impl<T> Queue<T> {
     /// Frees spare capacity.
     pub(crate) fn shrink_to_fit(&mut self) {
-        if self.is_empty() {
-            self.0 = None;
-        } else if let Some(items) = &mut self.0 {
-            items.shrink_to_fit();
-        }
+        self.free_if_empty();
+        self.0.iter_mut().for_each(|items| items.shrink_to_fit());
+    }
+
+    /// Frees the memory of an empty queue. Asking whether it is empty then follows no pointer.
+    pub(crate) fn free_if_empty(&mut self) {
+        self.0.take_if(|items| items.is_empty());
     }
 
     pub(crate) fn len(&self) -> usize {

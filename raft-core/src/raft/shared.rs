@@ -8,7 +8,6 @@ use super::progress::{Mode, Progress};
 use super::role::Role;
 use super::sending::lacks_commit;
 use super::{Node, Raft};
-use crate::config::Config;
 use crate::message::Envelope;
 use crate::types::{Instant, Member, NodeId, Span};
 use crate::write::Durable;
@@ -59,10 +58,8 @@ impl Raft {
         }
     }
 
-    pub(crate) fn begin_at(&mut self, now: Instant, config: &Arc<Config>) {
-        assert!(self.node.config == *config, "it was made with these settings");
-        (self.node.reading, self.node.config) = (now, Arc::clone(config));
-        self.node.delays_notices = true;
+    pub(crate) fn begin_at(&mut self, now: Instant) {
+        (self.node.reading, self.node.delays_notices) = (now, true);
     }
 
     /// Whether a commit notice waits for the next append. Call it when no action is left to poll.

@@ -5,7 +5,7 @@ use alloc::string::{String, ToString};
 use super::StateMachine;
 use super::bootstrap::{begin_log, check_index, write_first};
 use super::sessions::Sessions;
-use super::types::{Program, TypeRecord};
+use super::types::{Program, Shapes, TypeRecord};
 use crate::journal::{DiskOp, Founding, Journal, SnapshotWriteError};
 use crate::snapshot::Sink;
 use crate::types::{Index, LogId};
@@ -44,7 +44,7 @@ pub fn begin_with<S: StateMachine, E>(
     );
     // No other member would get a snapshot that ends before the first entry.
     let (ahead, founding) = (last.index.max(Index(1)), Founding::first(restored, last.term));
-    let program = Program::with_trial(Some(state));
+    let program = Program::with_trial(Some(state), Shapes::of::<S>());
     program.check().map_err(SnapshotWriteError::Content)?;
     let mut sessions = Sessions::default();
     *sessions.types_mut() = TypeRecord::of(&program);

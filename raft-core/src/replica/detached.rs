@@ -13,10 +13,10 @@ use alloc::vec::Vec;
 use serde::{Deserialize, Serialize};
 
 use super::applier::{Applied, Applier, Glance};
-use super::clients::CommandChecks;
 use super::sessions::Sessions;
+use super::start::Template;
 use super::store::{Misfit, StoreError, Stored};
-use super::types::{Program, check_stored};
+use super::types::check_stored;
 use super::work::{Done, Task, Work, Worked};
 use super::{Outcome, Replica, ReplicaConfig, RestoreJob, StateMachine, StopReason, Ticket};
 use crate::entry::Entry;
@@ -198,12 +198,25 @@ impl<S: StateMachine> Replica<S> {
         config: ReplicaConfig,
         journal: Journal,
         disk: Restored,
+        state: S,
+        now: Instant,
+        seed: u64,
+    ) -> Result<(Replica<S>, Applier<S>), DetachError> {
+        Replica::detached_from(&Template::new::<S>(config), journal, disk, state, now, seed)
+    }
+
+    /// The same with a template for `S`.
+    #[doc(hidden)]
+    pub fn detached_from(
+        template: &Template,
+        journal: Journal,
+        disk: Restored,
         mut state: S,
         now: Instant,
         seed: u64,
     ) -> Result<(Replica<S>, Applier<S>), DetachError> {
-        let checks = CommandChecks::of::<S>(Program::of(&mut state, &config));
-        let mut replica = Replica::without_applier(config, journal, disk, checks, now, seed)
+        let checks = template.checks_for(&mut state);
+        let mut replica = Replica::without_applier(template, journal, disk, checks, now, seed)
             .map_err(DetachError::Restore)?;
         let mut applier = Applier::empty(state, replica.owner(), replica.program());
         replica.detach(|take| applier.open(take))?;

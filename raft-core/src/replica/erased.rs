@@ -22,6 +22,7 @@ use super::applier::{Applied, Glance};
 use super::clients::CommandChecks;
 pub use super::clients::encode_command;
 use super::detached::TakeStore;
+use super::start::Template;
 use super::store::{Misfit, Owner, StoreError};
 use super::types::Program;
 use super::work::{Done, Look, Seen, Task};
@@ -78,7 +79,7 @@ pub struct AnyMachine {
     is_quick: bool,
 }
 
-type Prepare = dyn FnOnce(&ReplicaConfig) -> (CommandChecks, Box<IntoApplier>) + Send;
+type Prepare = dyn FnOnce(ReplicaConfig) -> (Template, CommandChecks, Box<IntoApplier>) + Send;
 type IntoApplier = dyn FnOnce(Owner, Program) -> AnyApplier;
 
 impl AnyMachine {
@@ -88,8 +89,13 @@ impl AnyMachine {
         S: StateMachine<Response: Send, Answer: Send> + Send + 'static,
     {
         let prepare: Box<Prepare> = Box::new(|config| {
-            let checks = CommandChecks::of::<S>(Program::of(&mut state, config));
-            (checks, Box::new(|owner, program| AnyApplier(Box::new(Applier::empty(state, owner, program)))))
+            let template = Template::new::<S>(config);
+            let checks = template.checks_for(&mut state);
+            (
+                template,
+                checks,
+                Box::new(|owner, program| AnyApplier(Box::new(Applier::empty(state, owner, program)))),
+            )
         });
         AnyMachine { prepare, is_quick: S::IS_QUICK }
     }
@@ -113,8 +119,8 @@ impl AnyMachine {
         now: Instant,
         seed: u64,
     ) -> Result<(Replica<Erased>, AnyApplier), DetachError> {
-        let (checks, into_applier) = (self.prepare)(&config);
-        let mut replica = Replica::without_applier(config, journal, disk, checks, now, seed)
+        let (template, checks, into_applier) = (self.prepare)(config);
+        let mut replica = Replica::without_applier(&template, journal, disk, checks, now, seed)
             .map_err(DetachError::Restore)?;
         let mut applier = into_applier(replica.owner(), replica.program());
         replica.detach(|take| applier.0.open(take))?;

@@ -5,8 +5,7 @@ use alloc::sync::Arc;
 use super::clients::encode_command;
 use super::snapshots::Form;
 use super::tickets::Waiting;
-use super::{Applier, LoadOutcome, Replica, ReplicaConfig, SessionRequest, StateMachine, Ticket, Work};
-use crate::config::Config;
+use super::{Applier, LoadOutcome, Replica, SessionRequest, StateMachine, Ticket, Work};
 use crate::error::{Limit, Refused};
 use crate::heard::Knowledge;
 use crate::journal::SharedWrite;
@@ -21,11 +20,10 @@ const DECISION_BYTES: u64 = 64;
 
 #[doc(hidden)]
 impl<S: StateMachine> Replica<S> {
-    /// The replica was made on another thread. Its timers run from this reading on, and it shares its settings.
-    pub fn begin_at(&mut self, now: Instant, (config, of_core): &(Arc<ReplicaConfig>, Arc<Config>)) {
-        assert!(self.config == *config, "it was made with these settings");
-        (self.reading, self.config) = (now, Arc::clone(config));
-        self.raft.begin_at(now, of_core);
+    /// The replica was made on another thread. Its timers run from this reading on.
+    pub fn begin_at(&mut self, now: Instant) {
+        self.reading = now;
+        self.raft.begin_at(now);
     }
 
     /// Call it before any event, if this member has certainly heard no leader for so long.

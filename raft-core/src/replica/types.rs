@@ -82,20 +82,41 @@ pub(super) struct TypeRecord {
     pub(super) skipped_term: Option<Term>,
 }
 
+/// The encoded shapes of the commands and responses of a state machine.
+#[derive(Clone, Debug)]
+pub(super) struct Shapes {
+    commands: Bytes,
+    responses: Bytes,
+    readable: Result<(), String>,
+}
+
+impl Shapes {
+    pub(super) fn of<S: StateMachine>() -> Shapes {
+        let (commands, responses) = (S::COMMANDS.shapes(), S::RESPONSES.shapes());
+        let readable = check_readable("command", &commands).and(check_readable("response", &responses));
+        Shapes { commands: encode(&commands), responses: encode(&responses), readable }
+    }
+}
+
 impl Program {
     pub(super) fn of<S: StateMachine>(state: &mut S, config: &ReplicaConfig) -> Program {
+        Program::with_shapes(state, config, Shapes::of::<S>())
+    }
+
+    pub(super) fn with_shapes<S: StateMachine>(
+        state: &mut S,
+        config: &ReplicaConfig,
+        shapes: Shapes,
+    ) -> Program {
         let can_restore = state.store().is_none() && config.takes_snapshots();
-        Program::with_trial(can_restore.then_some(&*state))
+        Program::with_trial(can_restore.then_some(&*state), shapes)
     }
 
     /// Writes and restores the state as a trial, if there is one.
-    pub(super) fn with_trial<S: StateMachine>(state: Option<&S>) -> Program {
-        let (commands, responses) = (S::COMMANDS.shapes(), S::RESPONSES.shapes());
+    pub(super) fn with_trial<S: StateMachine>(state: Option<&S>, shapes: Shapes) -> Program {
+        let Shapes { commands, responses, readable } = shapes;
         let (read_back, state) = state.map_or((ReadBack::NEVER, Ok(Bytes::new())), ReadBack::of);
-        let problem = check_readable("command", &commands)
-            .and(check_readable("response", &responses))
-            .and(state.as_ref().map(drop).map_err(String::clone));
-        let (commands, responses) = (encode(&commands), encode(&responses));
+        let problem = readable.and(state.as_ref().map(drop).map_err(String::clone));
         Program(Arc::new(ProgramParts {
             commands,
             types: Types { responses, state: state.unwrap_or_default() },

@@ -8,17 +8,24 @@ use alloc::vec::Vec;
 use core::ops::Range;
 
 use raft_core::message::{Envelope, Message, Wake};
-use raft_core::shared::{read_envelope, recycle_envelope};
+use raft_core::shared::{prefetch_bytes, read_envelope, recycle_envelope};
 use raft_core::wire::WireError;
 use raft_core::{Boot, ClusterId, Entry, Epoch, Incarnation, Member, NodeId, Term};
 
 use crate::action::GroupId;
 use crate::handle::Handle;
+use crate::peers::{NodeNote, unpack};
+
+/// So many bytes of a message are prefetched. The processor follows a longer one by itself.
+const PREFETCHED_BYTES: usize = 512;
 
 #[derive(Default)]
 pub(super) struct Arrivals {
-    /// Copies of the bundles that have the messages.
-    bytes: Vec<u8>,
+    /// The bundles that have the messages, and their bytes.
+    bundles: VecDeque<Vec<u8>>,
+    bytes: usize,
+    /// The bundle of the message that was popped last. It is none of those.
+    current: Vec<u8>,
     queue: VecDeque<Arrival>,
     /// An empty vector for the entries of the next append.
     spare: Vec<Entry>,
@@ -29,7 +36,9 @@ pub(super) struct Arrivals {
 pub(super) struct Arrival {
     pub(super) from: NodeId,
     pub(super) group: Handle<GroupId>,
-    place: Range<usize>,
+    /// In its bundle.
+    place: Range<u32>,
+    begins_bundle: bool,
 }
 
 impl Arrivals {
@@ -38,32 +47,49 @@ impl Arrivals {
     }
 
     pub(super) fn bytes(&self) -> u64 {
-        self.bytes.len() as u64
+        self.bytes as u64
     }
 
-    /// Keeps a bundle. Returns its offset, which the places of its messages count from.
-    pub(super) fn keep(&mut self, bundle: &[u8]) -> usize {
-        if self.queue.is_empty() {
-            self.bytes.clear();
-        }
-        self.bytes.extend_from_slice(bundle);
-        self.bytes.len() - bundle.len()
-    }
-
+    /// Queues the Raft messages of a bundle, and decodes its notes.
     #[inline]
-    pub(super) fn push(&mut self, from: NodeId, group: Handle<GroupId>, place: Range<usize>) {
-        self.queue.push_back(Arrival { from, group, place });
+    pub(super) fn push(
+        &mut self,
+        from: NodeId,
+        bundle: Vec<u8>,
+        notes: &mut Vec<NodeNote>,
+        handle_of: impl Fn(GroupId) -> Handle<GroupId>,
+    ) -> Result<(), WireError> {
+        let earlier = self.queue.len();
+        let result = unpack(&bundle, notes, |group, place| {
+            let (place, begins_bundle) = (place.start as u32..place.end as u32, self.queue.len() == earlier);
+            self.queue.push_back(Arrival { from, group: handle_of(group), place, begins_bundle });
+        });
+        if self.queue.len() > earlier {
+            self.bytes += bundle.capacity();
+            self.bundles.push_back(bundle);
+        }
+        result
     }
 
-    /// Drops all but the oldest `count` messages.
+    /// Drops all but the oldest `count` messages, which must end a bundle.
     pub(super) fn truncate(&mut self, count: usize) {
-        self.queue.truncate(count);
-        self.bytes.truncate(self.queue.back().map_or(0, |arrival| arrival.place.end));
+        for _ in self.queue.drain(count..).filter(|arrival| arrival.begins_bundle) {
+            self.bytes -= self.bundles.pop_back().expect("each message has its bundle").capacity();
+        }
     }
 
     #[inline]
     pub(super) fn pop(&mut self) -> Option<Arrival> {
-        self.queue.pop_front()
+        let arrival = self.queue.pop_front()?;
+        if arrival.begins_bundle {
+            self.current = self.bundles.pop_front().expect("each message has its bundle");
+            self.bytes -= self.current.capacity();
+        }
+        if let Some(later) = self.queue.get(1).filter(|later| later.place.start > arrival.place.start) {
+            let bytes = later.place.len().min(PREFETCHED_BYTES);
+            prefetch_bytes(self.current.as_ptr().wrapping_add(later.place.start as usize), bytes);
+        }
+        Some(arrival)
     }
 
     /// The group of a message that follows so many others.
@@ -77,8 +103,12 @@ impl Arrivals {
     pub(super) fn decode(&mut self, arrival: &Arrival) -> Result<&mut Envelope, WireError> {
         let envelope = self.decoded.get_or_insert_with(blank);
         recycle_envelope(envelope, &mut self.spare);
-        read_envelope(&self.bytes[arrival.place.clone()], envelope, &mut self.spare)
-            .ok_or(WireError::Malformed)?;
+        read_envelope(
+            &self.current[arrival.place.start as usize..arrival.place.end as usize],
+            envelope,
+            &mut self.spare,
+        )
+        .ok_or(WireError::Malformed)?;
         if envelope.from.id == arrival.from { Ok(envelope) } else { Err(WireError::Inconsistent) }
     }
 

@@ -68,6 +68,8 @@ pub(super) struct Group<S: StateMachine> {
     pub(super) is_from_disk: bool,
     /// It has not run since the node started, and no leader has written to it.
     pub(super) is_unheard: bool,
+    /// It had a stop marker when the node started, or has written one since.
+    pub(super) may_be_marked: bool,
     pub(super) founding: Option<Box<Founding>>,
     /// Its last restore has stopped it.
     pub(super) has_failed_restore: bool,
@@ -78,7 +80,8 @@ pub(super) struct Group<S: StateMachine> {
 pub(super) struct Running<S: StateMachine> {
     /// None while a job has it.
     pub(super) applier: Option<Box<Applier<S>>>,
-    pub(super) replica: Replica<S>,
+    /// It stays where its job has made it. Moving it would leave a hole of its size in that thread's heap.
+    pub(super) replica: Box<Replica<S>>,
     /// For feeds.
     pub(super) skipped: Skipped,
     /// For bounded reads, while the group has no service.
@@ -105,7 +108,7 @@ pub(super) struct Chunks {
 }
 
 impl<S: StateMachine> Running<S> {
-    pub(super) fn new(replica: Replica<S>, mut applier: Box<Applier<S>>) -> Running<S> {
+    pub(super) fn new(replica: Box<Replica<S>>, mut applier: Box<Applier<S>>) -> Running<S> {
         Running {
             has_store: applier.has_store(),
             scrubs_at: None,
@@ -176,6 +179,7 @@ impl<S: StateMachine> Group<S> {
             moves: Moves::default(),
             is_from_disk: false,
             is_unheard: false,
+            may_be_marked: false,
             founding: None,
             has_delayed_notice: false,
             writing,

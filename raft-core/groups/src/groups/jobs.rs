@@ -157,12 +157,12 @@ impl<S: StateMachine> Group<S> {
             (Phase::Starting, Done::Read(..)) => self.restart(node, false),
             (Phase::Starting, Done::Started(mut replica, applier, initial_digest)) => {
                 (self.entering.initial_digest, self.role_changed) = (initial_digest, now);
-                replica.begin_at(now, &node.config);
+                replica.begin_at(now);
                 replica.hash_elsewhere();
                 self.plan_first_campaign(node, &mut replica);
                 self.begin_founding(node, &mut replica);
                 self.moves.begin_search(now, node.timeout());
-                self.phase = Phase::Running(Running::new(*replica, applier));
+                self.phase = Phase::Running(Running::new(replica, applier));
                 if let Some(tapped) = &mut node.tapped {
                     tapped.extend(node.log.start(self.slot).map(|start| Tapped::Started(Box::new(start))));
                 }

@@ -8,6 +8,7 @@
 use alloc::boxed::Box;
 use alloc::format;
 use alloc::string::String;
+use alloc::sync::Arc;
 use core::mem;
 
 use raft_core::replica::{StateMachine, StopReason};
@@ -24,10 +25,6 @@ use crate::handle::Handle;
 use crate::job::{Start, Task};
 use crate::peers::Note;
 
-#[allow(
-    clippy::large_enum_variant,
-    reason = "a visit prefetches the group and its replica as one allocation"
-)]
 #[repr(u8)] // With the tag first, it is prefetched with the fields of its group.
 pub(super) enum Phase<S: StateMachine> {
     /// For its row to be durable, for the jobs of its last start, and for its turn.
@@ -222,14 +219,17 @@ impl<S: StateMachine> Group<S> {
                     return self
                         .stop(node, if is_restore { interrupted } else { StopReason::UnfinishedBootstrap });
                 }
-                let (config, files, seed) =
-                    (node.options.replica.clone(), self.files.clone(), node.dice.draw());
-                let may_resume = self.may_receive(node, false);
+                let start = Start {
+                    disk,
+                    template: Arc::clone(&node.template),
+                    files: self.files.clone(),
+                    seed: node.dice.draw(),
+                    may_resume: self.may_receive(node, false),
+                    may_be_marked: self.may_be_marked,
+                    origin,
+                };
                 self.phase = Phase::Starting;
-                self.begin_job(
-                    node,
-                    Task::Start(Box::new(Start { disk, config, files, seed, may_resume, origin })),
-                );
+                self.begin_job(node, Task::Start(Box::new(start)));
             }
             Phase::Removed => {
                 self.phase = Phase::Cleaning;
@@ -320,6 +320,7 @@ impl<S: StateMachine> Group<S> {
             self.restart(node, false); // The start checks the snapshot.
         } else if let Some(marker) = self.replica().and_then(|replica| replica.stop_marker(&reason)) {
             self.halt(node, Phase::Stopping);
+            self.may_be_marked = true;
             self.begin_job(node, Task::RecordStop(Box::new((marker, reason))));
         } else {
             self.stop(node, reason);

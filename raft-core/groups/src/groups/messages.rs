@@ -16,7 +16,7 @@ use crate::action::{Action, Cue, Signal};
 use crate::handle::Handle;
 use crate::job::Guard;
 use crate::memory::Use;
-use crate::peers::{NodeNote, Note, unpack};
+use crate::peers::{NodeNote, Note};
 use crate::transfers::Route;
 use crate::turns::Turns;
 
@@ -41,10 +41,7 @@ impl<S: StateMachine> Groups<S> {
         let (arrivals, groups, mut notes) = (&mut self.arrivals, &self.groups, Vec::new());
         let earlier = arrivals.len();
         let result = self.node.peers.handle_datagram(now, from, datagram, &mut |bundle| {
-            let offset = arrivals.keep(bundle);
-            unpack(bundle, &mut notes, |group, place| {
-                arrivals.push(from, Handle::of(groups, group), offset + place.start..offset + place.end)
-            })
+            arrivals.push(from, bundle, &mut notes, |group| Handle::of(groups, group))
         });
         self.review_presence();
         if !self.node.peers.present.contains(&from) {

@@ -6,9 +6,9 @@ use alloc::vec::Vec;
 use core::cmp::Reverse;
 
 use raft_core::message::{Envelope, Message};
-use raft_core::replica::{Replica, ReplicaConfig, StateMachine};
+use raft_core::replica::{Replica, StateMachine, Template};
 use raft_core::shared::EntryRange;
-use raft_core::{Config, FeatureLevel, Instant, Member, NodeId, Raft, Span};
+use raft_core::{FeatureLevel, Instant, Member, NodeId, Raft, Span};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::founding::Offers;
@@ -39,8 +39,7 @@ const STREAK_MAX: u8 = 2;
 pub(super) struct Node<S: StateMachine> {
     pub(super) id: NodeId,
     pub(super) options: Options,
-    /// The parts of them that all replicas share.
-    pub(super) config: (Arc<ReplicaConfig>, Arc<Config>),
+    pub(super) template: Arc<Template>,
     /// The host's last reading of its clock, and a time that never goes back.
     pub(super) reading: Instant,
     pub(super) now: Instant,
@@ -94,7 +93,7 @@ impl<S: StateMachine> Node<S> {
         let turn = Span(TURN_TIMEOUTS * options.replica.raft.election_timeout.0);
         Node {
             id,
-            config: (Arc::new(options.replica.clone()), Arc::new(options.replica.raft.clone())),
+            template: Arc::new(Template::new::<S>(options.replica.clone())),
             reading: now,
             now,
             started: now,

@@ -50,6 +50,7 @@ impl Recovery {
         let mut found = Log::recover(directory, owner, options.segment_bytes, options.batch_bytes_max)?;
         found.log.reserve_for_entries_of(options.message_bytes());
         found.snapshots.sort_unstable();
+        found.marked.sort_unstable();
         Ok(Recovery { id: owner.id, options, found })
     }
 
@@ -138,7 +139,7 @@ impl Recovery {
     /// **`seed` must be a new random number at each start.** The identities of new groups and replicas are drawn from it.
     #[must_use]
     pub fn finish<S: StateMachine>(self, now: Instant, seed: u64) -> Groups<S> {
-        let Recovered { log, hit, damage, snapshots, .. } = self.found;
+        let Recovered { log, hit, damage, snapshots, marked, .. } = self.found;
         let (mut groups, mut snapshots) = (Map::default(), snapshots.into_iter().peekable());
         for (slot, identity, tag, is_removed) in log.rows() {
             let seat = Seat { group: identity.cluster, member: identity.member, tag };
@@ -146,6 +147,7 @@ impl Recovery {
             let writing = Writing::new(Handle::of(&groups, seat.group), log.handle(slot));
             let mut group = Group::new(seat, writing, phase);
             (group.is_from_disk, group.is_unheard) = (true, true);
+            group.may_be_marked = marked.binary_search(&slot).is_ok();
             while let Some((_, serial)) = snapshots.next_if(|(of, _)| *of == slot) {
                 group.files.push(serial);
             }

@@ -130,14 +130,15 @@ impl<S: StateMachine> Node<S> {
     }
 }
 
-/// Prefetches for the next three visits. Each step needs what the one before has loaded: first the group, then its replica, and then the
-/// allocations of that.
+/// Prefetches for the next four visits. Each step needs what the one before has loaded: the entry of the map, the group, its replica, and
+/// the allocations of that.
 #[inline]
 pub(super) fn prefetch_next<S: StateMachine>(
     groups: &Map<GroupId, Box<Group<S>>>,
     handle_at: impl Fn(usize) -> Option<Handle<GroupId>>,
 ) {
     if groups.len() > CACHED_GROUPS {
+        handle_at(3).into_iter().for_each(|handle| handle.prefetch(groups));
         prefetch_groups([0, 1, 2].map(|position| handle_at(position)?.guess(groups).map(|group| &**group)));
     }
 }
@@ -155,5 +156,5 @@ fn prefetch_groups<S: StateMachine>([next, second, third]: [Option<&Group<S>>; 3
         }
         running.applier.iter().for_each(|applier| prefetch(&**applier));
     }
-    third.into_iter().for_each(|group| prefetch_bytes(group, offset_of!(Group<S>, phase) + 16));
+    third.into_iter().for_each(|group| prefetch_bytes(group, offset_of!(Group<S>, phase) + 24));
 }

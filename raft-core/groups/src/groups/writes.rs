@@ -105,7 +105,7 @@ impl Writing {
     /// Whether the next batch takes more commands of the group now. Otherwise they wait in line.
     #[inline]
     pub(super) fn may_stage<S: StateMachine>(&self, node: &mut Node<S>) -> bool {
-        let (bytes_max, writes) = (node.options.batch_bytes_max, &mut node.writes);
+        let (bytes_max, writes) = (node.log.batch_limit(), &mut node.writes);
         // The groups in line get at least half of the batch.
         let room = if writes.line.is_empty() { bytes_max } else { bytes_max / 2 };
         (node.log.batch_bytes() as u64) < room
@@ -195,12 +195,17 @@ impl<S: StateMachine> Groups<S> {
             node.log.remove_spare_files();
         }
         node.writes.last_took = node.now.since(node.writes.began);
+        node.log.note_pace(node.writes.last_took, node.timeout());
         // An election needs two batches within a timeout.
         node.note_pace(node.writes.began, Span(node.timeout().0 / 2));
         // Under memory pressure, each replica must evict its durable entries at once.
         let may_defer = node.memory.common(Use::Cache) > 0;
         let mut waiters = mem::take(&mut node.writes.under_way);
         for (position, waiter) in waiters.iter().enumerate() {
+            waiters
+                .get(position + 2 * PREFETCH_AHEAD)
+                .into_iter()
+                .for_each(|later| later.group.prefetch(&self.groups));
             let later =
                 waiters.get(position + PREFETCH_AHEAD).and_then(|later| later.group.guess(&self.groups));
             later.into_iter().for_each(|group| prefetch(&group.writing));
@@ -317,7 +322,7 @@ impl<S: StateMachine> Group<S> {
         let waiter = self.writing.join_next_batch(&mut node.writes);
         // Entries that have bypassed the queue have their own head, which is newer than what the journal knows.
         let (replica, follows_entries, mut needs_head) = (&mut running.replica, waiter.bytes > 0, false);
-        while waiter.bytes < node.options.batch_bytes_max / 4
+        while waiter.bytes < node.log.batch_limit() / 4
             && let Some(mut taken) = replica.take_write(follows_entries || needs_head)
         {
             if taken.write.hard_state.is_some() {

@@ -82,7 +82,7 @@ impl<S: StateMachine> Scope<'_, S> {
 
     fn start(
         &mut self,
-        Start { disk, config, mut files, seed, may_resume, origin }: Start,
+        Start { disk, template, mut files, seed, may_resume, may_be_marked, origin }: Start,
     ) -> Result<Done<S>, String> {
         let current = disk.snapshot.as_ref().map(|(serial, _)| *serial);
         let last_serial = files.iter().copied().max().max(current).unwrap_or(0);
@@ -90,10 +90,12 @@ impl<S: StateMachine> Scope<'_, S> {
             // The table marks the replica as unfinished from here on, which also keeps it from starting.
             self.remove_stop_marker()?;
             self.remove(&files, current)?;
-            return self.begin_log((disk, last_serial), &config, origin, seed);
+            return self.begin_log((disk, last_serial), &template.config, origin, seed);
         }
-        let marker = StopMarker::read(self).map_err(|error| group_file(self.slot, &error.to_string()))?;
-        if let Some(StopMarker { reason, .. }) = marker {
+        if may_be_marked
+            && let Some(StopMarker { reason, .. }) =
+                StopMarker::read(self).map_err(|error| group_file(self.slot, &error.to_string()))?
+        {
             let file = group_file(self.slot, StopMarker::FILE);
             return Ok(Done::Stopped(Box::new(StopReason::Recorded { file, reason })));
         }
@@ -111,8 +113,8 @@ impl<S: StateMachine> Scope<'_, S> {
         self.remove(&files, current)?;
         let state = self.open_state()?;
         let is_trusted = !disk.hard_state().abstaining;
-        let compares_digests = config.digest_every > 0 && current.is_none();
-        match Replica::detached(config, journal, disk, state, Instant(0), seed) {
+        let compares_digests = template.config.digest_every > 0 && current.is_none();
+        match Replica::detached_from(&template, journal, disk, state, Instant(0), seed) {
             Ok((replica, _)) if is_trusted && matches!(replica.misfit(), Some(Misfit::Ahead { .. })) => {
                 Ok(Done::StoreAhead)
             }

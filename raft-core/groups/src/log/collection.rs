@@ -104,7 +104,7 @@ impl Log {
     /// Copies get as much room as the groups may have, so collection keeps up with any load. In shorter batches than the least room, the
     /// padding would leave the new segment as empty as the old one.
     pub(super) fn stage_copies(&mut self) {
-        let end = self.draft.len() + self.batch_bytes_max.max(SEGMENT_BYTES_MIN as usize / 2);
+        let end = self.draft.len() + self.batch_limit.bytes.max(SEGMENT_BYTES_MIN as usize / 2);
         while self.draft.len() < end
             && let Some(bytes) = self.collection.waiting.last().map(|run| u64::from(run.extent.place.bytes))
             && self.has_space_for(|| bytes)

@@ -82,6 +82,11 @@ impl Draft {
         self.content.resize(sector as usize * CONTENT, 0);
     }
 
+    pub(super) fn shrink_to_fit(&mut self) {
+        self.content.shrink_to_fit();
+        self.firsts.shrink_to_fit();
+    }
+
     pub(super) fn len(&self) -> usize {
         self.content.len()
     }
@@ -172,6 +177,7 @@ pub(super) struct Record<'a> {
 pub(super) struct Frames {
     start: u32,
     sectors: Vec<Sector>,
+    /// Through the last intact sector. Other sectors have zeros here.
     content: Vec<u8>,
 }
 
@@ -179,25 +185,46 @@ impl Frames {
     pub(super) fn read(seed: Seed, start: u32, bytes: &[u8]) -> Frames {
         let mut frames = Frames { start, sectors: Vec::new(), content: Vec::with_capacity(bytes.len()) };
         for (number, sector) in (start..).zip(bytes.as_chunks::<SECTOR>().0) {
-            frames.sectors.push(Sector::of(seed, number, sector));
-            frames.content.extend_from_slice(&sector[HEADER..]);
+            let kind = Sector::of(seed, number, sector);
+            if kind.batch().is_some() {
+                frames.put(frames.sectors.len(), &sector[HEADER..]);
+            }
+            frames.sectors.push(kind);
         }
         frames
+    }
+
+    fn put(&mut self, position: usize, content: &[u8]) {
+        match self.content.get_mut(position * CONTENT..(position + 1) * CONTENT) {
+            Some(place) => place.copy_from_slice(content),
+            None => {
+                self.content.resize(position * CONTENT, 0);
+                self.content.extend_from_slice(content);
+            }
+        }
+    }
+
+    fn content_of(&self, position: usize) -> &[u8] {
+        &self.content[position * CONTENT..][..CONTENT]
     }
 
     /// The better one of each sector of two copies. None if two intact ones differ.
     pub(super) fn merge(self, other: Frames) -> Option<Frames> {
         let (mut long, short) = if self.end() < other.end() { (other, self) } else { (self, other) };
-        let ours = long.sectors.iter_mut().zip(long.content.chunks_mut(CONTENT));
-        for ((sector, content), (theirs, their_content)) in
-            ours.zip(short.sectors.iter().zip(short.content.chunks(CONTENT)))
-        {
-            match (&*sector, theirs) {
-                (Sector::Intact { .. }, Sector::Intact { .. }) if content != their_content => return None,
+        for (at, theirs) in short.sectors.iter().enumerate() {
+            match (&long.sectors[at], theirs) {
+                (Sector::Intact { .. }, Sector::Intact { .. })
+                    if long.content_of(at) != short.content_of(at) =>
+                {
+                    return None;
+                }
                 (Sector::Intact { .. }, _) | (_, Sector::Damaged) => {}
-                (Sector::Unwritten | Sector::Damaged, Sector::Unwritten | Sector::Intact { .. }) => {
-                    *sector = theirs.clone();
-                    content.copy_from_slice(their_content);
+                (Sector::Unwritten | Sector::Damaged, Sector::Unwritten) => {
+                    long.sectors[at] = Sector::Unwritten
+                }
+                (Sector::Unwritten | Sector::Damaged, Sector::Intact { .. }) => {
+                    long.put(at, short.content_of(at));
+                    long.sectors[at] = theirs.clone();
                 }
             }
         }

@@ -5,6 +5,7 @@ use alloc::format;
 use alloc::string::String;
 use alloc::vec::Vec;
 
+use raft_core::journal::StopMarker;
 use raft_core::shared::{KnowledgeRef, append_numbers, append_payload, snapshot_serial};
 use raft_core::snapshot::SnapshotMeta;
 use raft_core::{
@@ -254,6 +255,12 @@ pub(super) fn table_seed(generation: u64) -> Seed {
 
 pub(super) fn reserve_file(number: u64) -> String {
     format!("reserve-{number:020}")
+}
+
+/// The replica whose stop marker this file is.
+pub(super) fn slot_of_marker(file: &str) -> Option<Slot> {
+    let digits = file.strip_prefix("group-")?.strip_suffix(StopMarker::FILE)?.strip_suffix('-')?;
+    digits.parse().ok().map(Slot)
 }
 
 /// The name in the directory of what a replica calls `file`.

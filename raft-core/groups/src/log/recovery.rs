@@ -28,12 +28,14 @@ use raft_core::{Member, Payload};
 
 use super::frames::{BLOCK_SECTORS, Frames, Record, SECTOR, Sector, bytes_of, lap_of};
 use super::layout::{
-    Head, Manifest, Name, Run, SPANS_BLOCKS_SINCE, SegmentFile, Slot, VERSION, kind, table_files, table_seed,
+    Head, Manifest, Name, Run, SPANS_BLOCKS_SINCE, SegmentFile, Slot, VERSION, kind, slot_of_marker,
+    table_files, table_seed,
 };
 use super::possible::is_possible;
 use super::stream::{Extent, Place, Stream};
 use super::table::{self, Contents, Table};
 use super::{Log, read_file};
+use crate::Map;
 use crate::error::OpenError;
 use crate::record;
 
@@ -56,6 +58,8 @@ pub struct Recovered {
     pub damage: Vec<(String, u64)>,
     /// The serials of all snapshot files.
     pub snapshots: Vec<(Slot, u64)>,
+    /// The groups that have a stop marker.
+    pub(crate) marked: Vec<Slot>,
     pub(crate) is_new: bool,
 }
 
@@ -63,7 +67,7 @@ pub struct Recovered {
 #[derive(Default)]
 struct Tail {
     /// For each slot, the last batch that lists it and the last one in which its head was found.
-    slots: BTreeMap<Slot, (u32, u32)>,
+    slots: Map<Slot, (u32, u32)>,
     /// The last batch with a list.
     listed: u32,
     /// The last batch without one.
@@ -100,6 +104,7 @@ impl Log {
         let unreadable =
             |error| OpenError::Unreadable { file: "the directory".into(), what: format!("{error}") };
         let names = directory.names().map_err(unreadable)?;
+        let marked = names.iter().filter_map(|file| slot_of_marker(file)).collect();
         let names: Vec<(Name, String)> =
             names.into_iter().filter_map(|file| Some((Name::parse(&file)?, file))).collect();
         let (table, Contents { version, manifest, rows }) = read_table(directory, &names, owner)?;
@@ -123,6 +128,7 @@ impl Log {
             hit: Vec::new(),
             damage: Vec::new(),
             snapshots: Vec::new(),
+            marked,
             is_new,
         };
         let boundary = if version >= SPANS_BLOCKS_SINCE { BLOCK_SECTORS } else { 1 };

@@ -9,16 +9,19 @@ use alloc::vec::Vec;
 use core::mem;
 use core::ops::Range;
 
-use raft_core::shared::{EntryRange, KnowledgeRef, prefetch};
+use raft_core::shared::{EntryRange, KnowledgeRef};
 use raft_core::{Entry, Heard, Index, Knowledge, LogId, Member, Payload, Span, Write};
 
 use super::Log;
 use super::layout::{Run, Slot, encode_head, head_bytes_max, kind};
-use super::stream::{Extent, Place, Unsaved};
+use super::stream::{Extent, Place, Stream, Unsaved};
+use crate::Map;
 use crate::handle::Handle;
 
 /// A pass over the groups of a batch prefetches the one that comes so many places later.
 const PREFETCH_AHEAD: usize = 8;
+/// So many streams fit into the processor's cache, and need no prefetch.
+const CACHED_STREAMS: usize = 256;
 /// A run has one entry, or at most this many bytes. It is read, copied and kept as a whole.
 const RUN_BYTES_MAX: u64 = 4 << 10;
 
@@ -48,6 +51,7 @@ impl Log {
     pub(crate) fn shrink_staged(&mut self) {
         if self.staged.heads.is_empty() {
             self.staged = Staged::default();
+            self.draft.shrink_to_fit();
         }
     }
 
@@ -56,10 +60,20 @@ impl Log {
         self.draft.len() + self.staged.head_bytes
     }
 
+    /// The next batch takes writes until it has so many bytes.
+    pub(crate) fn batch_limit(&self) -> u64 {
+        self.batch_limit.bytes as u64
+    }
+
+    /// The last batch has taken so long.
+    pub(crate) fn note_pace(&mut self, took: Span, election_timeout: Span) {
+        self.batch_limit.note_done(took, election_timeout);
+    }
+
     /// Whether no batch is under way, and the next one takes more writes.
     #[must_use]
     pub(crate) fn has_room(&self) -> bool {
-        self.under_way.is_none() && self.batch_bytes() < self.batch_bytes_max
+        self.under_way.is_none() && self.batch_bytes() < self.batch_limit.bytes
     }
 
     /// Adds a write to the next batch. `serial` is that of the snapshot that it names. Returns whether it has changed entries: then no
@@ -158,10 +172,7 @@ impl Log {
     fn link_runs(&mut self) {
         let runs = &self.staged.runs;
         for (at, (handle, extent)) in runs.iter().enumerate() {
-            let ahead =
-                |distance: usize| runs.get(at + distance).and_then(|(later, _)| later.guess(&self.streams));
-            ahead(2 * PREFETCH_AHEAD).into_iter().for_each(prefetch);
-            ahead(PREFETCH_AHEAD).into_iter().for_each(|stream| stream.prefetch_parts());
+            prefetch_streams(&self.streams, |distance| Some(runs.get(at + distance)?.0));
             let stream = handle.get_mut(&mut self.streams).expect("the slot has a row");
             assert!(stream.last() == extent.run.previous, "a run follows the log");
             stream.extents.push_back(*extent);
@@ -173,37 +184,53 @@ impl Log {
     pub(super) fn write_heads(&mut self) -> Vec<Slot> {
         self.link_runs();
         let Staged { heads, heard, head_bytes, .. } = &mut self.staged;
-        heads.reverse();
-        heads.retain(|&StagedHead { stream: handle, commit, has_other_voters, heard: ref range }| {
+        let mut slots = Vec::with_capacity(heads.len());
+        for at in (0..heads.len()).rev() {
+            prefetch_streams(&self.streams, |distance| Some(heads[at.checked_sub(distance)?].stream));
+            let StagedHead { stream: handle, commit, has_other_voters, heard: ref range } = heads[at];
             let stream = handle.get_mut(&mut self.streams).expect("the slot has a row");
-            let is_last = !mem::replace(&mut stream.has_head, true);
-            if is_last {
+            if !mem::replace(&mut stream.has_head, true) {
                 let knowledge = KnowledgeRef { commit, has_other_voters, heard: &heard[range.clone()] };
                 self.draft.push(kind::HEAD, |out| encode_head(handle.key, stream.last(), knowledge, out));
+                slots.push(handle.key);
             }
-            is_last
-        });
+        }
         *head_bytes = 0;
-        heads.iter().map(|head| head.stream.key).collect()
+        slots
     }
 
     /// The draft has got its place in a segment, so its heads and its runs count from now on.
     pub(super) fn place_staged(&mut self, placed: impl Fn(Place) -> Place) {
         let mut heard = mem::take(&mut self.staged.heard);
-        while let Some(head) = self.staged.heads.pop() {
+        let mut heads = mem::take(&mut self.staged.heads);
+        for (at, head) in heads.iter().enumerate() {
+            prefetch_streams(&self.streams, |distance| Some(heads.get(at + distance)?.stream));
             let (stream, manifest) = self.change_at(head.stream, Unsaved::Head);
             (stream.row.head.last, stream.has_head) = (stream.last(), false);
             let knowledge = &mut stream.row.head.knowledge;
             (knowledge.commit, knowledge.has_other_voters) = (head.commit, head.has_other_voters);
             knowledge.heard.clear();
             knowledge.heard.reserve_exact(head.heard.len());
-            knowledge.heard.extend_from_slice(&heard[head.heard]);
+            knowledge.heard.extend_from_slice(&heard[head.heard.clone()]);
             for extent in stream.extents.iter_mut().rev().take_while(|extent| extent.place.segment == 0) {
                 extent.place = placed(extent.place);
                 manifest.keep(extent.place);
             }
         }
         heard.clear();
-        self.staged.heard = heard;
+        heads.clear();
+        (self.staged.heard, self.staged.heads) = (heard, heads);
+    }
+}
+
+/// Prefetches for a pass over streams. `later` gives the one that comes so many places after the present one.
+#[inline]
+fn prefetch_streams(streams: &Map<Slot, Stream>, later: impl Fn(usize) -> Option<Handle<Slot>>) {
+    if streams.len() > CACHED_STREAMS {
+        later(2 * PREFETCH_AHEAD).into_iter().for_each(|handle| handle.prefetch(streams));
+        later(PREFETCH_AHEAD)
+            .and_then(|handle| handle.guess(streams))
+            .into_iter()
+            .for_each(Stream::prefetch_parts);
     }
 }

@@ -143,7 +143,7 @@ fn long_a_light_group_is_quick_beside_one_that_saturates_its_node() {
         }
     }
     times.sort_unstable();
-    let (p99, batch) = (times[times.len() * 99 / 100], time_of_batch(cluster.options.batch_bytes_max));
+    let (p99, batch) = (times[times.len() * 99 / 100], time_of_batch(1 << 20));
     let rate = done * command.len() as u64 / cluster.now.since(began).0;
     println!("beside {rate} MB/s: p99 {p99} µs; a full batch takes {batch} µs");
     assert!(refused > 0 && rate > 30 && p99 <= 4 * batch);

@@ -4,10 +4,9 @@
 //! packet arrives after all.
 
 use alloc::collections::VecDeque;
-use alloc::vec::Vec;
 
 use super::delay::{Delay, Sample};
-use super::outgoing::Piece;
+use super::outgoing::{Piece, Pieces};
 use super::packet::Acknowledgement;
 use super::shrink_if_empty;
 use crate::invariant::{Checked, check, is_ascending};
@@ -33,7 +32,7 @@ pub(super) struct Sent {
     pub(super) has_message: bool,
     /// It has asked for an acknowledgement.
     pub(super) is_awaited: bool,
-    pub(super) pieces: Vec<Piece>,
+    pub(super) pieces: Pieces,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -101,7 +100,7 @@ impl Flight {
     pub(super) fn abandon(&mut self) {
         for sent in &mut self.packets {
             self.lost += u64::from(core::mem::take(&mut sent.has_message));
-            (sent.bytes, sent.is_awaited, sent.pieces) = (0, false, Vec::new());
+            (sent.bytes, sent.is_awaited, sent.pieces) = (0, false, Pieces::new());
         }
         (self.bytes, self.awaited) = (0, 0);
         self.doubted.clear();
@@ -185,7 +184,7 @@ impl Flight {
 
     /// All that the packets carry, as far as it is sent again after a loss.
     pub(super) fn pieces(&self) -> impl Iterator<Item = &Piece> {
-        self.packets.iter().flat_map(|sent| &sent.pieces)
+        self.packets.iter().flat_map(|sent| sent.pieces.iter())
     }
 
     pub(super) fn check_invariants(&self) -> Checked {

@@ -1,5 +1,6 @@
 //! The receiving ends of the lanes: parts in any order become messages in the order of their numbers.
 
+use alloc::borrow::Cow;
 use alloc::boxed::Box;
 use alloc::collections::BTreeMap;
 use alloc::vec::Vec;
@@ -10,6 +11,8 @@ use crate::invariant::{Checked, check};
 
 /// What a part costs beside its bytes while it waits.
 const PART_OVERHEAD_BYTES: usize = 64;
+/// The length of a message is only a claim. Beyond so many bytes, its memory grows with what arrives.
+const CLAIMED_BYTES_MAX: usize = 32 << 10;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Incoming {
@@ -22,7 +25,7 @@ pub(super) struct Incoming {
 struct Lane {
     /// The message that is delivered next.
     next: u64,
-    /// Its first bytes. They grow with what arrives, because its length is only a claim.
+    /// Its first bytes.
     begun: Vec<u8>,
     /// Parts behind a gap, by message and offset.
     early: BTreeMap<(u64, usize), Early>,
@@ -52,7 +55,12 @@ impl Incoming {
     }
 
     /// Returns false if there is no room for the part. Its packet must not be acknowledged then.
-    pub(super) fn handle_part(&mut self, part: Part, bytes: &[u8], arrived: &mut dyn FnMut(&[u8])) -> bool {
+    pub(super) fn handle_part(
+        &mut self,
+        part: Part,
+        bytes: &[u8],
+        arrived: &mut dyn FnMut(Cow<'_, [u8]>),
+    ) -> bool {
         // An empty message takes the place of one that is too long, so that the lane goes on.
         let is_too_long = part.total > self.message_bytes_max;
         let (part, bytes) =
@@ -105,25 +113,26 @@ impl Lane {
         offset: usize,
         total: usize,
         bytes: &[u8],
-        arrived: &mut dyn FnMut(&[u8]),
+        arrived: &mut dyn FnMut(Cow<'_, [u8]>),
     ) {
         if message < self.next {
             return;
         }
         if bytes.len() == total {
-            Some(bytes).into_iter().filter(|_| total > 0).for_each(arrived);
+            Some(Cow::Borrowed(bytes)).into_iter().filter(|_| total > 0).for_each(arrived);
         } else {
+            self.begun.reserve_exact(total.min(CLAIMED_BYTES_MAX).saturating_sub(self.begun.len()));
             self.begun.extend_from_slice(bytes.get(self.begun.len() - offset..).unwrap_or_default());
             if self.begun.len() < total {
                 return;
             }
-            arrived(&self.begun);
+            arrived(Cow::Owned(core::mem::take(&mut self.begun)));
         }
         (self.next, self.begun) = (self.next + 1, Vec::new());
     }
 
     /// Takes the early parts that now leave no gap. A gap before the message `oldest` is never filled, and its message is skipped.
-    fn advance(&mut self, oldest: u64, arrived: &mut dyn FnMut(&[u8])) {
+    fn advance(&mut self, oldest: u64, arrived: &mut dyn FnMut(Cow<'_, [u8]>)) {
         loop {
             match self.early.first_entry() {
                 Some(first) if *first.key() <= (self.next, self.begun.len()) => {

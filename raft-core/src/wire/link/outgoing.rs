@@ -7,6 +7,7 @@ use core::ops::Range;
 use super::packet::{self, Part, WHOLE_OVERHEAD_BYTES};
 use super::shrink_if_empty;
 use crate::invariant::{Checked, check};
+use crate::short_queue::ShortQueue;
 
 pub(super) const LANES: usize = 3;
 /// An urgent message is sent again so often. After that, the core's own timer is as quick.
@@ -59,6 +60,9 @@ pub(super) enum Piece {
     Whole(Vec<u8>, u8),
     Part(Place),
 }
+
+/// Most packets have one piece, or the end of one message and the beginning of the next.
+pub(super) type Pieces = ShortQueue<Piece, 2>;
 
 /// Some bytes of a message in a lane.
 #[derive(Clone, Debug)]
@@ -181,7 +185,7 @@ impl Outgoing {
         !self.repairs.is_empty() || self.lanes.iter().any(Queue::has_unsent)
     }
 
-    pub(super) fn write_urgent(&mut self, out: &mut Vec<u8>, bytes_max: usize, pieces: &mut Vec<Piece>) {
+    pub(super) fn write_urgent(&mut self, out: &mut Vec<u8>, bytes_max: usize, pieces: &mut Pieces) {
         while let Some((message, repairs)) =
             self.urgent.pop_front_if(|(message, _)| packet::write_whole(out, bytes_max, message))
         {
@@ -202,11 +206,11 @@ impl Outgoing {
     }
 
     /// Fills a packet with repairs, and then with new parts.
-    pub(super) fn write_bulk(&mut self, out: &mut Vec<u8>, bytes_max: usize, pieces: &mut Vec<Piece>) {
+    pub(super) fn write_bulk(&mut self, out: &mut Vec<u8>, bytes_max: usize, pieces: &mut Pieces) {
         while let Some(repair) = self.repairs.front_mut() {
             let Some(sent) = self.lanes[repair.lane].write(out, bytes_max, repair) else { return };
             repair.bytes.start = sent.bytes.end;
-            pieces.push(Piece::Part(sent));
+            pieces.push_back(Piece::Part(sent));
             if !repair.bytes.is_empty() {
                 return;
             }
@@ -220,7 +224,7 @@ impl Outgoing {
                 let total = queue.messages[place].bytes.len();
                 let rest = Place { lane, message: oldest + place as u64, bytes: offset..total };
                 let end = queue.write(out, bytes_max, &rest).map_or(offset, |sent| {
-                    pieces.push(Piece::Part(sent.clone()));
+                    pieces.push_back(Piece::Part(sent.clone()));
                     sent.bytes.end
                 });
                 if end < total {
@@ -233,8 +237,8 @@ impl Outgoing {
     }
 
     /// A packet has arrived. Each byte is in one packet at a time, so none is counted twice.
-    pub(super) fn handle_arrival(&mut self, pieces: &[Piece]) {
-        for piece in pieces {
+    pub(super) fn handle_arrival(&mut self, pieces: &Pieces) {
+        for piece in pieces.iter() {
             let Piece::Part(place) = piece else { continue };
             let queue = &mut self.lanes[place.lane];
             let Some(at) = place.message.checked_sub(queue.oldest) else { continue };
@@ -249,8 +253,8 @@ impl Outgoing {
     }
 
     /// A packet is lost. Its urgent messages are of use only if it `is_recent`.
-    pub(super) fn handle_loss(&mut self, pieces: Vec<Piece>, is_recent: bool) {
-        for piece in pieces {
+    pub(super) fn handle_loss(&mut self, mut pieces: Pieces, is_recent: bool) {
+        while let Some(piece) = pieces.pop_front() {
             match piece {
                 Piece::Whole(message, repairs) if is_recent => self.push_urgent(message, repairs),
                 Piece::Part(place) if place.message >= self.lanes[place.lane].oldest => {
