@@ -8,7 +8,7 @@ use bytes::Bytes;
 use raft_core::journal::{Directory, DiskOp, Files, ReadFailed, perform};
 use raft_core::replica::Outcome;
 use raft_core::replica::store::StoreError;
-use raft_core::{Incarnation, Instant, Member, NodeId, Span, Target};
+use raft_core::{Incarnation, Instant, Member, NodeId, Span};
 use raft_groups::{Action, GroupId, Groups, Host, Options, Recovery, Seat};
 
 use crate::tally::{Command, Tally};
@@ -46,25 +46,19 @@ impl Lockstep {
         let nodes = NODES.map(Node::start).into();
         let mut cluster =
             Lockstep { nodes, now: Instant(0), leaders: BTreeMap::new(), unsent: 0, unanswered: 0 };
-        let mut targets = BTreeMap::<GroupId, Target>::new();
+        while cluster.nodes.iter().any(|node| node.groups.present().len() < NODES.len() - 1) {
+            cluster.step();
+        }
         for leader in (0..NODES.len()).cycle().take(groups) {
-            let id = cluster.nodes[leader].groups.found(cluster.now, 0).expect("the node has room");
-            for other in (0..NODES.len()).filter(|other| *other != leader) {
-                cluster.nodes[other].groups.join(cluster.now, id, 0).expect("the node has room");
+            let mut founders = Vec::from_iter(cluster.nodes.iter_mut().map(|node| node.groups.new_founder()));
+            founders.rotate_left(leader);
+            for node in &mut cluster.nodes {
+                let id = node.groups.found_together(cluster.now, &founders, 0).expect("the node has room");
+                cluster.leaders.insert(id, (leader, 0));
             }
-            cluster.leaders.insert(id, (leader, 0));
         }
-        for seat in cluster.nodes.iter().flat_map(|node| node.groups.seats()) {
-            targets.entry(seat.group).or_default().voters.insert(seat.member);
-        }
-        while !targets.is_empty() {
-            for (id, target) in &targets {
-                // This is refused while the replica starts, and while the change is under way.
-                let leader = &mut cluster.nodes[cluster.leaders[id].0];
-                _ = leader.groups.change_membership(cluster.now, *id, target.clone());
-            }
+        while !cluster.leaders.keys().all(|id| cluster.nodes.iter().all(|node| node.has_applied(*id))) {
             (0..50).for_each(|_| cluster.step());
-            targets.retain(|id, target| !cluster.nodes.iter().all(|node| node.has_voters(*id, target)));
         }
         cluster
     }
@@ -171,9 +165,8 @@ impl Node {
         self.groups.tick(now);
     }
 
-    fn has_voters(&self, id: GroupId, target: &Target) -> bool {
-        let members = self.groups.replica(id).map(|replica| replica.raft().configuration());
-        members.is_ok_and(|members| !members.is_joint() && members.voters == target.voters)
+    fn has_applied(&self, id: GroupId) -> bool {
+        self.groups.replica(id).is_ok_and(|replica| replica.applied().0 > 0)
     }
 }
 

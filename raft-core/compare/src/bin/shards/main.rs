@@ -19,6 +19,7 @@
 //! | threads of a node | an event loop, which also applies and reads; a writer of the log; one for other work on files |
 //! | writes | one batch with one sync is under way, and the next one collects the writes of all groups. A leader sends before it writes. A commit index is written only with entries. No compression |
 //! | network | encoded messages, in one buffer for each round and receiver; no loss, no delay |
+//! | members | three voters from the start |
 //! | settings | a heartbeat every 500 ms, an election timeout of 5 s, pre-vote, check-quorum, no commit notices |
 //! | compaction | after 4 MiB in a group, or 512 MiB in a node. **A run of 2 seconds with many groups reaches neither** |
 //!
@@ -26,7 +27,7 @@
 //! |---|---|---|
 //! | messages | its link: datagrams of 1,200 bytes, checksums, acknowledgements, congestion control | protobuf, decoded without a copy of the command; the work of TCP is left out |
 //! | log files | 16 MiB, recycled; a new one is filled with zeros unless batches are large, as in raft-net; a mirrored table | 128 MiB, allocated in steps, not filled |
-//! | a batch | about 1 MiB at most | no limit |
+//! | a batch | about 1 MiB at most, and up to 8 MiB while the disk is quick | no limit |
 //! | applied entries in memory | up to 16 KiB a replica | only those that a follower lacks |
 //! | requests | tickets, timeouts and limits on memory; the leader decodes each command once more, as a check | none of these |
 //! | finding a group | by its id, in maps | by its number, in an array |
@@ -35,7 +36,6 @@
 //! | applying | within the replica's visit, by `poll_action_applying` | in the `Ready` loop |
 //! | a snapshot | a file, with its own syncs | a value in the next batch; never sent |
 //! | freeing files | collection | `purge_expired_files` at each tick |
-//! | first members | the first node adds two voters, so the log begins with configurations. Meanwhile the clocks skip idle time | three voters from the start |
 //! | restart | one thread reads the log; the start is recorded durably; then each group loads its own entries | up to four threads read it; "logs open" includes loading all entries, in about the order of the file |
 //! | overflow checks | on in raft-core and raft-groups, but not in their generic code, which this program compiles | off |
 //!

@@ -1,7 +1,6 @@
 //! A host of raft-groups.
 
 mod files;
-mod forming;
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -31,14 +30,9 @@ use crate::settings::{ELECTION_HEARTBEATS, HEARTBEAT, NODES, Settings};
 pub struct Ours {
     groups: Groups<Tally>,
     ids: Vec<GroupId>,
-    numbers: HashMap<GroupId, usize>,
+    numbers: HashMap<GroupId, usize, foldhash::fast::FixedState>,
     files: Files,
     start: time::Instant,
-    /// How far the clock was set ahead while the groups were formed.
-    skipped: Duration,
-    /// The last round with a datagram to send.
-    active: time::Instant,
-    is_writing: bool,
     /// What the last inspection of each replica has seen.
     states: Vec<Tally>,
     inspector: Sender<(usize, Tally)>,
@@ -64,25 +58,26 @@ impl Node for Ours {
         groups.set_peers(Instant(0), &Vec::from_iter((0..NODES).map(node_id)));
         let ((ids, numbers), (inspector, inspected)) = (Default::default(), channel());
         let (start, states) = (time::Instant::now(), vec![Tally::default(); count]);
-        let mut node = Ours {
-            groups,
-            ids,
-            numbers,
-            files,
-            start,
-            skipped: Duration::ZERO,
-            active: start,
-            is_writing: false,
-            states,
-            inspector,
-            inspected,
-        };
+        let mut node = Ours { groups, ids, numbers, files, start, states, inspector, inspected };
         node.index_groups();
         Ok(node)
     }
 
     fn form(cluster: &mut Cluster<Ours>) -> Result {
-        forming::form(cluster)
+        cluster.run("meeting", |host| Ok(host.node.groups.present().len() == NODES - 1))?;
+        for group in 0..cluster.groups {
+            let mut founders =
+                Vec::from_iter(cluster.hosts.iter_mut().map(|host| host.node.groups.new_founder()));
+            founders.rotate_left(group % NODES);
+            for Ours { groups, start, .. } in cluster.hosts.iter_mut().map(|host| &mut host.node) {
+                groups.found_together(since(*start), &founders, group as u64)?;
+            }
+        }
+        cluster.hosts.iter_mut().for_each(|host| host.node.index_groups());
+        cluster.run_each("electing", |host, group| {
+            let replica = host.node.groups.replica(host.node.ids[group]);
+            Ok(replica.is_ok_and(|replica| replica.applied().0 > 0) || group % NODES != host.number)
+        })
     }
 
     fn disk(&self) -> Files {
@@ -107,10 +102,7 @@ impl Node for Ours {
 
     fn handle_done(&mut self, work: Work, _: &mut Outbox) -> Result {
         match work {
-            Work::Batch(_) => {
-                self.is_writing = false;
-                self.groups.handle_batch_done(self.now());
-            }
+            Work::Batch(_) => self.groups.handle_batch_done(self.now()),
             Work::Job(job) => self.groups.handle_job(self.now(), job),
         }
         Ok(())
@@ -133,7 +125,7 @@ impl Node for Ours {
         };
         while let Some(action) = self.groups.poll_action_applying(&mut guard) {
             match action {
-                Action::Disk(batch) => (out.write, self.is_writing) = (Some(Work::Batch(batch)), true),
+                Action::Disk(batch) => out.write = Some(Work::Batch(batch)),
                 Action::Job(job) if job.kind() == JobKind::Files || job.group().is_none() => {
                     out.background.push(Work::Job(job));
                 }
@@ -160,9 +152,8 @@ impl Node for Ours {
                 _ => {}
             }
         }
-        let (now, reading) = (self.now(), time::Instant::now());
+        let now = self.now();
         while let Some((to, datagram)) = self.groups.poll_transmit(now) {
-            self.active = reading;
             out.outbox.push(to.0 as usize - 1, |out| out.extend_from_slice(datagram));
         }
         self.files.last_read.take();
@@ -196,7 +187,7 @@ impl Node for Ours {
 
 impl Ours {
     fn now(&self) -> Instant {
-        Instant((self.start.elapsed() + self.skipped).as_micros() as u64)
+        since(self.start)
     }
 
     /// The tag of a group is its number.
@@ -205,6 +196,10 @@ impl Ours {
         self.ids = self.numbers.keys().copied().collect();
         self.numbers.iter().for_each(|(id, number)| self.ids[*number] = *id);
     }
+}
+
+fn since(start: time::Instant) -> Instant {
+    Instant(start.elapsed().as_micros() as u64)
 }
 
 fn node_id(number: usize) -> NodeId {
