@@ -136,7 +136,7 @@ pub(crate) struct Start {
 /// What a new log is made from.
 pub(crate) enum Origin {
     Backup { backup: Box<dyn Source + Send>, time_of_day: Duration },
-    Survivor { log: Reading, time_of_day: Duration, lost_time: Duration },
+    Survivor { log: [Reading; 2], time_of_day: Duration, lost_time: Duration },
 }
 
 #[allow(clippy::large_enum_variant, reason = "the largest one is the most frequent, and each job is boxed")]

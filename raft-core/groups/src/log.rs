@@ -254,15 +254,16 @@ impl Log {
     fn clear(&mut self, slot: Slot, last: LogId) -> &mut Row {
         let (stream, manifest) = self.change(slot, Unsaved::Row);
         stream.truncate(Index(0), &mut |place| manifest.free(place));
+        stream.drop_set_aside(&mut |place| manifest.free(place));
         (stream.row.base, stream.row.head.last) = (last, last);
         &mut stream.row
     }
 
     fn rebuild(&mut self, slot: Slot) {
         let (stream, manifest) = self.change(slot, Unsaved::Row);
-        stream.extents.iter().for_each(|extent| manifest.free(extent.place));
+        stream.live().for_each(|extent| manifest.free(extent.place));
         stream.rebuild();
-        stream.extents.iter().for_each(|extent| manifest.keep(extent.place));
+        stream.live().for_each(|extent| manifest.keep(extent.place));
     }
 
     /// The next batch tells the table all heads. Without that, a last batch that loses a whole sector looks like a torn write.
@@ -362,7 +363,7 @@ impl Log {
     /// The same for one group.
     #[must_use]
     pub(crate) fn live_bytes_of(&self, slot: Slot) -> u64 {
-        self.streams[&slot].extents.iter().map(|extent| u64::from(extent.place.bytes)).sum()
+        self.streams[&slot].live().map(|extent| u64::from(extent.place.bytes)).sum()
     }
 
     /// Whether the runs of a group that end within a range have more than `limit` bytes.

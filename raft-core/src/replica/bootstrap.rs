@@ -327,15 +327,22 @@ pub(super) fn catch_up_from<S: StateMachine>(
             }
             None => Task::Apply { entries: load(applier.last.index.next(), read)?, queries: Vec::new() },
         };
-        let worked = applier.run(Work { task, rules: Rules::of(config), look: None }, read, &mut || false);
-        if let Some(reason) = worked.failure {
-            return Err(unusable(reason));
-        }
-        if let Done::Restored(_, Err(error)) = worked.done {
-            return Err(unusable(error));
-        }
+        run_task(applier, task, config, read)?;
     }
     Ok(())
+}
+
+pub(super) fn run_task<S: StateMachine>(
+    applier: &mut Applier<S>,
+    task: Task<S::Query>,
+    config: &ReplicaConfig,
+    read: &mut ReadBytes<'_>,
+) -> Result<(), BootstrapError> {
+    let worked = applier.run(Work { task, rules: Rules::of(config), look: None }, read, &mut || false);
+    if let Some(reason) = worked.failure {
+        return Err(unusable(reason));
+    }
+    if let Done::Restored(_, Err(error)) = worked.done { Err(unusable(error)) } else { Ok(()) }
 }
 
 fn unusable(what: impl fmt::Display) -> BootstrapError {

@@ -8,16 +8,17 @@ use alloc::vec::Vec;
 use core::time::Duration;
 
 use super::backup::read_backup;
-use super::bootstrap::{Perform, catch_up_from, check_fit, check_index, move_ahead, open, stored};
+use super::bootstrap::{Perform, catch_up_from, check_fit, check_index, move_ahead, open, run_task, stored};
 use super::store::Misfit;
 use super::stored_state::open_to_read;
+use super::work::Task;
 use super::{Applier, BootstrapError, ReplicaConfig, StateMachine, index_after_loss};
 use crate::entry::Entry;
 use crate::error::RestoreError;
 use crate::journal::{Directory, DiskOp, Files, Founding, Journal, ReadBytes, SharedStart, WrittenSnapshot};
 use crate::membership::Configuration;
 use crate::snapshot::{SnapshotMeta, Source};
-use crate::types::{Epoch, Index};
+use crate::types::{Epoch, Index, LogId};
 use crate::write::Restored;
 
 /// The serial of a snapshot's file, and its metadata.
@@ -48,11 +49,11 @@ pub fn restore_shared<S: StateMachine>(
 }
 
 /// As [`ForcedBootstrap`](super::ForcedBootstrap). The identity in `disk` already has the new epoch, and no file has a serial above `last_serial`.
-/// `entries` returns some entries of the log from an index on.
+/// `entries` returns some entries of the log from an index on. `beyond_gap` returns those that follow an entry which the log has lost.
 pub fn bootstrap_shared<S: StateMachine, D: Directory>(
     (disk, last_serial): (SharedStart, u64),
     (state, config): (S, &ReplicaConfig),
-    entries: &dyn Fn(Index) -> Vec<Entry>,
+    (entries, beyond_gap): (&dyn Fn(Index) -> Vec<Entry>, impl FnOnce(LogId) -> Vec<Entry>),
     (now, lost_time, random): (Duration, Duration, u64),
     directory: &mut D,
     perform: fn(&mut D, DiskOp) -> Result<(), String>,
@@ -66,7 +67,13 @@ pub fn bootstrap_shared<S: StateMachine, D: Directory>(
     let mut applier = open(state, &restored, config)?;
     match check_fit(stored(&mut applier), &restored) {
         // The log is damaged, or an earlier attempt has already moved the store ahead.
-        Err(BootstrapError::Misfit(Misfit::Ahead { .. })) => {}
+        Err(BootstrapError::Misfit(Misfit::Ahead { .. })) => {
+            let entries = beyond_gap(applier.last);
+            let mut read = |file: &str, offset, bytes| directory.read(file, offset, bytes);
+            if !entries.is_empty() {
+                run_task(&mut applier, Task::Apply { entries, queries: Vec::new() }, config, &mut read)?;
+            }
+        }
         fit => {
             fit?;
             let load = |from, _: &mut ReadBytes<'_>| {

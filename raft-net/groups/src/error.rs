@@ -31,6 +31,23 @@ pub enum StartError {
         /// The file in the root group's directory that records which log belongs to this node.
         marker: PathBuf,
     },
+    /// Some replicas are damaged, and the root's [`on_damage`](raft_net::NodeConfig::on_damage) refuses that. The directory
+    /// is unchanged.
+    #[non_exhaustive]
+    #[error(
+        "{} has damaged replicas ({} in all), such as that of group {}: {}; copy the directory if it may hold the last \
+         replica of a group, then start with on_damage set to Abstain, so that the other voters repair them",
+        .directory.display(),
+        .replicas.len(),
+        .replicas[0].0,
+        .replicas[0].1
+    )]
+    Damaged {
+        /// The directory of the groups.
+        directory: PathBuf,
+        /// Each damaged replica, with a description of the damage. There is at least one.
+        replicas: Vec<(GroupId, String)>,
+    },
 }
 
 impl StartError {

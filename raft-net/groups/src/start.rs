@@ -5,6 +5,7 @@ use std::sync::mpsc::{self, Sender};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use raft_core::journal::OnDamage;
 use raft_core::{FeatureLevel, Instant, Member};
 use raft_groups::Recovery;
 use raft_net::shared::Files;
@@ -111,6 +112,9 @@ fn recover(config: &GroupsConfig, owner: Member) -> Result<(Files, Recovery), St
     let recovery = Recovery::start(config.options.clone(), owner, &files)
         .map_err(|error| StartError::Log(config.directory.clone(), error))?;
     marker.check(&recovery)?;
+    if config.root.on_damage == OnDamage::Refuse {
+        refuse_damage(config, owner, &files)?;
+    }
     for (file, offset) in recovery.damage() {
         tracing::warn!(file, offset, "the log of the groups is damaged; check the disk");
     }
@@ -119,6 +123,16 @@ fn recover(config: &GroupsConfig, owner: Member) -> Result<(Files, Recovery), St
     files.renew_origin();
     marker.write(&recovery);
     Ok((files, recovery))
+}
+
+/// Reads the directory once more, with all snapshots.
+fn refuse_damage(config: &GroupsConfig, owner: Member, files: &Files) -> Result<(), StartError> {
+    let directory = config.directory.clone();
+    let recovery = Recovery::start(config.options.clone(), owner, files)
+        .map_err(|error| StartError::Log(directory.clone(), error))?;
+    let damaged = recovery.verify(files).into_iter().filter_map(|(seat, what)| Some((seat.group, what?)));
+    let replicas = Vec::from_iter(damaged);
+    if replicas.is_empty() { Ok(()) } else { Err(StartError::Damaged { directory, replicas }) }
 }
 
 async fn supervise<S: Machine, R: Machine>(

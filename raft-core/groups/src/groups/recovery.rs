@@ -121,7 +121,7 @@ impl Recovery {
         if self.found.hit.contains(&slot) {
             return Err(failed("its log is damaged; take the backup from another node".into()));
         }
-        let (disk, mut reading) = log.plan_bootstrap(slot);
+        let (disk, [mut reading, _]) = log.plan_bootstrap(slot);
         reading.run(directory);
         if let Some((file, what)) = &reading.refused {
             return Err(failed(format!("{file} can't be read: {what}")));

@@ -14,7 +14,7 @@ use crate::peers::Ping;
 
 /// A batch that takes so many election timeouts makes the node absent. By then each leader that has written has stepped down.
 const STALL_TIMEOUTS: u64 = 4;
-/// The log is sealed after so many election timeouts.
+/// The log of several groups is sealed after so many election timeouts.
 const SEAL_TIMEOUTS: u64 = 2;
 /// So many of the longest logs are asked for a snapshot in each election timeout, for each of `copies_max`.
 const ASKED_FOR_A_COPY: usize = 32;
@@ -74,9 +74,9 @@ impl<S: StateMachine> Groups<S> {
                 turns.adapt(self.node.peers.is_congested, self.node.options.wakes_max);
             }
             if upkeep.rounds.is_multiple_of(SEAL_TIMEOUTS) {
-                self.seal();
                 self.shrink_writes();
             }
+            self.seal_if_due();
             if self.upkeep.rounds.is_multiple_of(RETRY_TIMEOUTS) {
                 self.retry_snapshots();
             }
@@ -86,6 +86,18 @@ impl<S: StateMachine> Groups<S> {
             self.balance();
         }
         self.ping();
+    }
+
+    /// A seal adds two syncs to a batch. Under load it only limits how many groups a damaged batch can hit, so one group does without.
+    fn seal_if_due(&mut self) {
+        let is_due = if self.groups.len() > 1 {
+            self.upkeep.rounds.is_multiple_of(SEAL_TIMEOUTS)
+        } else {
+            self.node.now.since(self.node.writes.began) >= self.node.timeout()
+        };
+        if is_due {
+            self.seal();
+        }
     }
 
     pub(super) fn ping(&mut self) {

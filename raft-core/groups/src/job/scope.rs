@@ -144,16 +144,27 @@ impl<S: StateMachine> Scope<'_, S> {
             Origin::Backup { mut backup, time_of_day } => {
                 restore_shared(disk.0, state, &mut *backup, (time_of_day, random), &mut |op| self.perform(op))
             }
-            Origin::Survivor { mut log, time_of_day, lost_time } => {
-                log.run(self.host);
-                if let Some((file, what)) = &log.refused {
+            Origin::Survivor { log: mut readings, time_of_day, lost_time } => {
+                readings.iter_mut().for_each(|reading| reading.run(self.host));
+                if let Some((file, what)) = readings.iter().find_map(|reading| reading.refused.as_ref()) {
                     return Err(format!("{file} can't be read: {what}"));
-                } else if !log.is_complete() {
-                    return Ok(Done::Read(None, log));
                 }
+                let (log, beyond_gap) = match readings {
+                    [lacking, _] | [_, lacking] if !lacking.is_complete() => {
+                        return Ok(Done::Read(None, lacking));
+                    }
+                    [log, beyond_gap] => (log, beyond_gap),
+                };
                 let entries = |from| log.entries(from, Index(u64::MAX), u64::MAX);
                 let leap = (time_of_day, lost_time, random);
-                bootstrap_shared(disk, (state, config), &entries, leap, self, Self::perform)
+                bootstrap_shared(
+                    disk,
+                    (state, config),
+                    (&entries, |after| beyond_gap.continuation(after)),
+                    leap,
+                    self,
+                    Self::perform,
+                )
             }
         };
         written.map(|snapshot| Done::Restored(Box::new(snapshot))).map_err(|error| error.to_string())

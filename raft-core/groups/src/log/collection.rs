@@ -85,7 +85,7 @@ impl Log {
     pub(super) fn plan_segment(&self, number: u64) -> Reading {
         let mut runs = Vec::new();
         for (slot, stream) in &self.streams {
-            let there = stream.extents.iter().filter(|extent| extent.place.segment == number);
+            let there = stream.live().filter(|extent| extent.place.segment == number);
             runs.extend(there.map(|extent| self.plan_run(*slot, extent)));
         }
         runs.sort_unstable_by_key(|run| run.extent.place);
@@ -110,8 +110,7 @@ impl Log {
             && self.has_space_for(|| bytes)
             && let Some(mut run) = self.collection.waiting.pop()
         {
-            let is_live =
-                self.streams.get(&run.slot).is_some_and(|stream| stream.find(&run.extent).is_some());
+            let is_live = self.streams.get_mut(&run.slot).and_then(|it| it.live_mut(&run.extent)).is_some();
             if let Some(body) = run.body.take().filter(|_| is_live) {
                 let place = Place::in_draft(self.draft.push(kind::RUN, |out| out.extend_from_slice(&body)));
                 self.collection.copies.push((run, place));
@@ -122,7 +121,7 @@ impl Log {
     pub(super) fn move_to_copies(&mut self) {
         for (ReadRun { slot, extent, .. }, copy) in core::mem::take(&mut self.collection.copies) {
             let Some(stream) = self.streams.get_mut(&slot) else { continue };
-            let Some(Extent { place, .. }) = stream.find(&extent).map(|at| &mut stream.extents[at]) else {
+            let Some(Extent { place, .. }) = stream.live_mut(&extent) else {
                 continue;
             };
             self.manifest.free(core::mem::replace(place, copy));

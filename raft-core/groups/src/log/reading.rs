@@ -1,5 +1,6 @@
 //! Reads runs back, for a replica or for collection.
 
+use alloc::collections::BTreeMap;
 use alloc::string::String;
 use alloc::vec::Vec;
 
@@ -10,7 +11,7 @@ use raft_core::{Entry, Index, LogId, Member, Payload};
 use super::Log;
 use super::frames::{CONTENT, Frames, bytes_of};
 use super::layout::{Run, SegmentFile, Slot};
-use super::stream::{Extent, Place};
+use super::stream::{Extent, Place, continuation};
 
 /// Records with no more bytes between them are read in one call.
 const GAP_BYTES_MAX: u32 = 4 << 10;
@@ -76,6 +77,15 @@ impl Reading {
         }
     }
 
+    /// Of runs in any order, the entries that continue a log after this one without a gap.
+    pub(crate) fn continuation(mut self, after: LogId) -> Vec<Entry> {
+        let extents = continuation(self.runs.iter().map(|run| run.extent).collect(), after);
+        let mut found = BTreeMap::from_iter(self.runs.drain(..).map(|run| (run.extent.place, run)));
+        let read = |extent: Extent| Some(ReadRun { extent, ..found.remove(&extent.place)? });
+        self.runs.extend(extents.into_iter().map_while(read));
+        self.entries(after.index.next(), Index(u64::MAX), u64::MAX)
+    }
+
     /// The entries of a range, up to the first run that was not read: at least one, and else at most `bytes_max`.
     #[must_use]
     pub fn entries(&self, from: Index, through: Index, bytes_max: u64) -> Vec<Entry> {
@@ -122,15 +132,17 @@ impl Log {
         (!runs.is_empty()).then(|| Reading::new(self.manifest.owner, runs))
     }
 
-    /// What a forced bootstrap starts from, and a plan to read that log. If the log has a gap, both end before it.
-    pub(crate) fn plan_bootstrap(&self, slot: Slot) -> (SharedStart, Reading) {
+    /// What a forced bootstrap starts from, and a plan to read that log. If the log has a gap, both end before it, and the second plan
+    /// reads the runs beyond it.
+    pub(crate) fn plan_bootstrap(&self, slot: Slot) -> (SharedStart, [Reading; 2]) {
         let mut stream = self.streams[&slot].clone();
         if stream.is_lost {
             stream.row.head.knowledge.has_other_voters = true;
             stream.rebuild();
         }
-        let runs = stream.extents.iter().map(|extent| self.plan_run(slot, extent));
-        (stream.start(), Reading::new(self.manifest.owner, runs.collect()))
+        let plan = |extent| self.plan_run(slot, extent);
+        let runs = [stream.extents.iter().map(plan).collect(), stream.set_aside.iter().map(plan).collect()];
+        (stream.start(), runs.map(|runs| Reading::new(self.manifest.owner, runs)))
     }
 
     /// Gives up the runs that a reading has not found where they should still be. Returns their groups, each with the file and the offset. Those
@@ -141,6 +153,10 @@ impl Log {
             reading.runs.iter().filter(|run| run.body.is_none() && reading.refused.is_none())
         {
             let Some(stream) = self.streams.get_mut(slot) else { continue };
+            if let Some(at) = stream.set_aside.iter().position(|it| it.place == extent.place) {
+                self.manifest.free(stream.set_aside.swap_remove(at).place);
+                self.manifest.distrust(extent.place.segment);
+            }
             let Some(at) = stream.find(extent) else { continue };
             stream.extents.remove(at);
             self.manifest.free(extent.place);

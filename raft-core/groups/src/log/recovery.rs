@@ -138,11 +138,12 @@ impl Log {
         }
         let Recovered { log, ops, hit, snapshots, .. } = &mut found;
         for (slot, stream) in log.streams.iter_mut().filter(|(_, stream)| !stream.row.is_removed) {
-            let (is_whole, has_head) = (stream.rebuild(), tail.has_head_of(*slot));
+            let has_head = tail.has_head_of(*slot);
             stream.row.hard_state.abstaining |= !has_head;
+            let is_whole = stream.rebuild();
             stream.row.hard_state.copied |= directory.is_copy();
             stream.row.boot.0 = stream.row.boot.0.saturating_add(1);
-            stream.extents.iter().for_each(|extent| log.manifest.keep(extent.place));
+            stream.live().for_each(|extent| log.manifest.keep(extent.place));
             hit.extend((!is_whole || !has_head).then_some(*slot));
         }
         log.review_kept();

@@ -82,7 +82,11 @@ impl Log {
         assert!(self.under_way.is_none(), "one batch is under way at a time");
         self.link_runs();
         if let Some(hard_state) = write.hard_state {
-            let row = &mut self.change(slot, Unsaved::Row).0.row;
+            let (stream, manifest) = self.change(slot, Unsaved::Row);
+            if !hard_state.abstaining {
+                stream.drop_set_aside(&mut |place| manifest.free(place));
+            }
+            let row = &mut stream.row;
             (row.hard_state, row.boot) = (hard_state, row.boot.max(write.used_boot.unwrap_or_default()));
         }
         if let Some(snapshot) = &write.install {

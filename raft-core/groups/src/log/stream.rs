@@ -1,6 +1,6 @@
 //! One group's log: which runs it consists of, and where they are.
 
-use alloc::collections::VecDeque;
+use alloc::collections::{BTreeSet, VecDeque};
 use alloc::vec::Vec;
 use core::cmp::Reverse;
 
@@ -38,6 +38,9 @@ pub(super) struct Stream {
     pub(super) row: Row,
     /// Ascending. Invariant: they lead from the base to the head without a gap, unless the log `is_lost`.
     pub(super) extents: VecDeque<Extent>,
+    /// Runs beyond a gap, which the log does not include. They stay while the replica abstains: if its store covers the gap, a forced
+    /// bootstrap can apply them.
+    pub(super) set_aside: Vec<Extent>,
     pub(super) configurations: Vec<(LogId, Configuration)>,
     pub(super) unsaved: Unsaved,
     /// The batch that is being completed has its head.
@@ -51,6 +54,7 @@ impl Stream {
         Stream {
             row,
             extents: VecDeque::new(),
+            set_aside: Vec::new(),
             configurations: Vec::new(),
             unsaved: Unsaved::Nothing,
             has_head: false,
@@ -67,6 +71,23 @@ impl Stream {
     pub(super) fn prefetch_parts(&self) {
         prefetch(&self.row.head.knowledge.heard[..]);
         self.extents.back().into_iter().for_each(|last| prefetch_bytes(last, 2 * size_of::<Extent>()));
+    }
+
+    /// All extents whose records must stay on the disk.
+    pub(super) fn live(&self) -> impl Iterator<Item = &Extent> {
+        self.extents.iter().chain(&self.set_aside)
+    }
+
+    /// The extent at the same place, if its record is still live.
+    pub(super) fn live_mut(&mut self, wanted: &Extent) -> Option<&mut Extent> {
+        match self.find(wanted) {
+            Some(at) => Some(&mut self.extents[at]),
+            None => self.set_aside.iter_mut().find(|extent| extent.place == wanted.place),
+        }
+    }
+
+    pub(super) fn drop_set_aside(&mut self, free: &mut dyn FnMut(Place)) {
+        core::mem::take(&mut self.set_aside).into_iter().for_each(|extent| free(extent.place));
     }
 
     /// The extents from the one with this entry on.
@@ -116,7 +137,6 @@ impl Stream {
     pub(super) fn rebuild(&mut self) -> bool {
         let mut found = Vec::from(core::mem::take(&mut self.extents));
         let covered = self.row.snapshot.as_ref().map_or(LogId::default(), |snapshot| snapshot.1.last);
-        let newest_first = |extent: &Extent| Reverse((extent.run.last, extent.place));
         found.sort_unstable_by_key(newest_first);
         let is_whole = self.link(&found, covered);
         if !is_whole && !self.row.head.knowledge.has_other_voters {
@@ -134,6 +154,9 @@ impl Stream {
                 self.extents.clear();
             }
         }
+        if self.row.hard_state.abstaining {
+            self.set_aside_rest(found);
+        }
         for (id, configuration) in core::mem::take(&mut self.configurations) {
             let at = self.configurations.binary_search_by_key(&id, |(id, _)| *id);
             if let Err(at) = at
@@ -148,16 +171,20 @@ impl Stream {
         is_whole
     }
 
+    /// Sets the extents aside that end beyond the log, each run once.
+    fn set_aside_rest(&mut self, mut newest_first: Vec<Extent>) {
+        // After a truncation, a record of the log may end beyond it too.
+        let (end, in_log) = (self.last().index, BTreeSet::from_iter(self.extents.iter().map(|it| it.place)));
+        newest_first.dedup_by_key(|extent| (extent.run.previous, extent.run.last));
+        newest_first.retain(|extent| extent.run.last.index > end && !in_log.contains(&extent.place));
+        self.set_aside.append(&mut newest_first);
+    }
+
     /// Follows the entries back from the head. Returns whether they lead to the snapshot. Those that it covers may be missing.
     fn link(&mut self, newest_first: &[Extent], covered: LogId) -> bool {
-        let (mut wanted, base) = (self.row.head.last, self.row.base);
-        self.extents.clear();
-        for extent in newest_first {
-            if wanted.index > base.index && extent.run.holds(wanted) {
-                self.extents.push_front(Extent { run: Run { last: wanted, ..extent.run }, ..*extent });
-                wanted = extent.run.previous;
-            }
-        }
+        let (wanted, base) = (self.row.head.last, self.row.base);
+        self.extents = follow_back(newest_first, wanted, base.index);
+        let wanted = self.extents.front().map_or(wanted, |first| first.run.previous);
         let is_whole = wanted == covered || self.extents.iter().any(|extent| extent.run.holds(covered));
         if is_whole && wanted.index > base.index {
             self.row.base = wanted;
@@ -198,6 +225,28 @@ impl Stream {
             knowledge: row.head.knowledge.clone(),
         }
     }
+}
+
+fn newest_first(extent: &Extent) -> Reverse<(LogId, Place)> {
+    Reverse((extent.run.last, extent.place))
+}
+
+/// The extents that lead to an entry without a gap, ascending, as far back as the index `after`.
+fn follow_back(newest_first: &[Extent], mut wanted: LogId, after: Index) -> VecDeque<Extent> {
+    let mut extents = VecDeque::new();
+    for extent in newest_first {
+        if wanted.index > after && extent.run.holds(wanted) {
+            extents.push_front(Extent { run: Run { last: wanted, ..extent.run }, ..*extent });
+            wanted = extent.run.previous;
+        }
+    }
+    extents
+}
+
+/// Of extents in any order, the newest ones that continue a log after this entry without a gap, ascending.
+pub(super) fn continuation(mut extents: Vec<Extent>, after: LogId) -> VecDeque<Extent> {
+    extents.sort_unstable_by_key(newest_first);
+    follow_back(&extents, reach(&extents, after), after.index)
 }
 
 /// The newest entry to which the extents lead from an entry without a gap.

@@ -1,5 +1,6 @@
 //! A busy group writes into the next batch while the disk still has the one before.
 
+use raft_core::Span;
 use raft_core::replica::Outcome;
 use raft_groups::Options;
 
@@ -63,4 +64,45 @@ fn a_write_that_waits_does_not_take_back_the_stored_commit_index() {
     cluster.start(1);
     cluster.pass(50 * MS);
     assert!(commit_at_follower(&mut cluster) >= before);
+}
+
+#[test]
+fn a_busy_log_of_one_group_is_sealed_only_when_it_rests() {
+    let tables = |cluster: &Cluster| {
+        let files = cluster.machines[0].disk.files.iter();
+        Vec::from_iter(files.filter(|(name, _)| name.starts_with("table-")).map(|(_, bytes)| bytes.clone()))
+    };
+    for count in [1, 2] {
+        let mut cluster = Cluster::new(1, Options::default());
+        let ids =
+            Vec::from_iter((0..count).map(|tag| cluster.call(0, |it, now| it.found(now, tag)).unwrap()));
+        cluster.commit(0, &ids, "first");
+        let (before, timeout) = (tables(&cluster), cluster.options.replica.raft.election_timeout.0);
+        for _ in 0..12 {
+            cluster.pass(timeout / 3);
+            cluster.commit(0, &ids, "busy");
+        }
+        let busy = tables(&cluster);
+        assert_eq!(busy == before, count == 1);
+        cluster.pass(3 * timeout);
+        assert!(tables(&cluster) != busy);
+    }
+}
+
+/// The disk takes 6 ms for a mebibyte.
+#[test]
+fn batches_grow_beyond_a_mebibyte_only_if_they_take_a_small_part_of_the_election_timeout() {
+    let syncs = [100, 3_000].map(|timeout| {
+        let mut options = Options::default();
+        let raft = &mut options.replica.raft;
+        (raft.election_timeout, raft.heartbeat_interval) = (Span(timeout * MS), Span(10 * MS));
+        let mut cluster = Cluster::new(1, options);
+        let ids = Vec::from_iter((0..60).map(|tag| cluster.call(0, |it, now| it.found(now, tag)).unwrap()));
+        let command = "x".repeat(50_000);
+        cluster.commit(0, &ids, &command);
+        let before = cluster.machines[0].disk.syncs;
+        (0..3).for_each(|_| _ = cluster.commit(0, &ids, &command));
+        cluster.machines[0].disk.syncs - before
+    });
+    assert!(syncs[0] >= 9 && syncs[1] <= 4, "{syncs:?}");
 }

@@ -2,15 +2,16 @@
 
 use std::assert_matches;
 use std::fs::{self, File};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 use std::time::Duration;
 
+use raft_core::journal::OnDamage;
 use raft_net::raft_redb::redb::{ReadTransaction, ReadableTable, TableDefinition, WriteTransaction};
 use raft_net::raft_redb::{Now, OnDisk, Redb, RedbMachine, StateTable, StoreError};
 use raft_net::{ClientError, Consistency, NodeId};
-use raft_net_groups::{CallError, Group, GroupError, Seat, States};
+use raft_net_groups::{CallError, Group, GroupError, Seat, StartError, States};
 use raft_net_support::nodes::Cluster;
 use raft_net_support::waiting::{eventually, until};
 use tokio::task::JoinHandle;
@@ -126,6 +127,51 @@ async fn stores_come_back_from_a_survivor_and_from_a_backup() {
         spare.enter(id, tag, None).await.unwrap();
         assert_eq!(at(&spare, id).connect().propose(1).await, Ok(sum + 1));
     }
+}
+
+/// The store was last synced between a damaged entry and the end of the log, as after a power loss.
+#[tokio::test]
+async fn a_forced_bootstrap_keeps_the_entries_beyond_a_gap_that_the_store_covers() {
+    // Its varint begins with six equal bytes.
+    const DAMAGED: u64 = 0x55 * 0x0408_1020_4081;
+    for has_other_voter in [false, true] {
+        let cluster = Cluster::initialised(2);
+        let stores = Stores::new(&cluster);
+        let start = async |id| launch(&cluster, config(&cluster, id), stores.clone()).await.unwrap().0;
+        let (survivor, lost) = (start(1).await, start(2).await);
+        let id = survivor.found(0).await.unwrap().id();
+        if has_other_voter {
+            lost.enter(id, 0, None).await.unwrap();
+        }
+        let store = stores.path(&survivor.list().await.unwrap()[0]);
+        at(&survivor, id).connect().propose(DAMAGED).await.unwrap();
+        survivor.shutdown().await;
+        let synced = fs::read(&store).unwrap();
+        let survivor = start(1).await;
+        assert_eq!(at(&survivor, id).connect().propose(7).await, Ok(DAMAGED + 7));
+        tokio::join!(survivor.shutdown(), lost.shutdown());
+
+        fs::write(&store, synced).unwrap();
+        let mut settings = config(&cluster, 1);
+        damage_log(&settings.directory, &[0xD5; 6]);
+        settings.root.on_damage = OnDamage::Refuse;
+        let refused = launch(&cluster, settings, stores.clone()).await.map(drop);
+        assert_matches!(refused, Err(StartError::Damaged { replicas, .. }) if replicas[0].0 == id);
+        // The first start shortens the log, and the second one must find the rest again.
+        start(1).await.shutdown().await;
+        let survivor = start(1).await;
+        survivor.force_bootstrap([id], Duration::ZERO).await.remove(0).unwrap();
+        assert_eq!(at(&survivor, id).connect().query(()).await, Ok(DAMAGED + 7));
+    }
+}
+
+/// Changes these bytes in the first segment.
+fn damage_log(directory: &Path, wanted: &[u8]) {
+    let path = directory.join("log-00000000000000000001");
+    let mut bytes = fs::read(&path).unwrap();
+    let at = bytes.windows(wanted.len()).position(|window| window == wanted).unwrap();
+    bytes[at] ^= 1;
+    fs::write(path, bytes).unwrap();
 }
 
 #[tokio::test]
