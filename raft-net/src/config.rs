@@ -88,6 +88,7 @@ pub struct NodeConfig {
     /// Whether a node with a damaged log starts and is repaired by its peers (`Abstain`), or does not start (`Refuse`).
     ///
     /// With `Abstain`, the node logs the damage, and does not campaign until its peers have sent the lost data again.
+    /// In multi-Raft, the setting of the root group also applies to the start of the other groups.
     pub on_damage: OnDamage,
     /// The number of requests that can be queued for the node before further callers have to wait.
     pub requests_max: usize,

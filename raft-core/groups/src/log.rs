@@ -86,9 +86,9 @@ pub struct Log {
 impl Log {
     fn new(manifest: Manifest, table: Table, segment_bytes: u64, batch_bytes_max: u64) -> Log {
         let segment_bytes = segment_bytes.max(SEGMENT_BYTES_MIN);
+        let batch_limit = BatchLimit::new(batch_bytes_max as usize, segment_bytes as usize);
         Log {
             segment_sectors: (segment_bytes / SECTOR_BYTES) as u32,
-            batch_limit: BatchLimit::new(batch_bytes_max as usize),
             manifest,
             table,
             streams: Map::default(),
@@ -102,7 +102,8 @@ impl Log {
             spare: Vec::new(),
             kept: Vec::new(),
             collection: Collection::default(),
-            reserve: Reserve::new(segment_bytes, batch_bytes_max),
+            reserve: Reserve::new(segment_bytes, batch_limit.bytes_max as u64),
+            batch_limit,
         }
     }
 

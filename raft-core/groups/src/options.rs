@@ -61,7 +61,7 @@ pub struct Options {
     /// The most bytes of log writes that share one fsync. A batch exceeds 1 MiB only while the disk is quick.
     ///
     /// A vote waits for the batch under way. So the limit starts at 1 MiB, doubles after a quick batch, and is halved
-    /// after one that has taken more than an eighth of the election timeout.
+    /// after one that has taken more than an eighth of the election timeout. It does not grow beyond half a segment.
     ///
     /// A single group may fill a quarter of a batch, and always gets at least one write.
     pub batch_bytes_max: u64,

@@ -99,7 +99,6 @@ impl Node {
         self.reads.shrink_to_fit();
         self.loads.shrink_to_fit();
         self.configurations.shrink_to_fit();
-        self.promises.shrink_to_fit();
         self.applying.shrink_to_fit();
         self.notices.shrink_to_fit();
     }

@@ -131,16 +131,6 @@ impl Promises {
         Some(Arc::clone(self.copy.get_or_insert_with(|| self.heard[..].into())))
     }
 
-    /// Frees spare capacity.
-    pub(super) fn shrink_to_fit(&mut self) {
-        self.heard.shrink_to_fit();
-    }
-
-    #[cfg(test)]
-    pub(super) fn capacity(&self) -> usize {
-        self.heard.capacity()
-    }
-
     pub(super) fn check_invariants(&self) -> Checked {
         check(is_unique(&self.heard, |(member, _)| *member), "each member has one record of promises")?;
         check(

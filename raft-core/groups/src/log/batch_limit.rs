@@ -13,13 +13,15 @@ const TIMEOUT_SHARE: u64 = 8;
 #[derive(Debug)]
 pub(super) struct BatchLimit {
     pub(super) bytes: usize,
-    bytes_max: usize,
+    pub(super) bytes_max: usize,
     /// The batch under way has at least half of the limit. A shorter one says little about the disk's bandwidth.
     is_reached: bool,
 }
 
 impl BatchLimit {
-    pub(super) fn new(bytes_max: usize) -> BatchLimit {
+    /// It grows to half a segment at most, because longer batches would leave more of each segment empty, and need a larger reserve.
+    pub(super) fn new(setting: usize, segment_bytes: usize) -> BatchLimit {
+        let bytes_max = setting.min(BYTES_MIN.max(segment_bytes / 2));
         BatchLimit { bytes: BYTES_MIN.min(bytes_max), bytes_max, is_reached: false }
     }
 
@@ -55,7 +57,7 @@ mod tests {
 
     #[test]
     fn it_grows_with_full_batches_on_a_quick_disk_and_falls_on_a_slow_one() {
-        let mut limit = BatchLimit::new(8 * MIB);
+        let mut limit = BatchLimit::new(64 * MIB, 16 * MIB);
         assert_eq!(limits(&mut limit, 10, 1_000), [1; 5]);
         assert_eq!(limits(&mut limit, 100, 1_000), [2, 4, 8, 8, 8]);
         assert_eq!(limits(&mut limit, 100, 20), [4, 2, 2, 2, 2]);
@@ -64,7 +66,7 @@ mod tests {
 
     #[test]
     fn a_low_setting_is_never_exceeded() {
-        let mut limit = BatchLimit::new(4_096);
+        let mut limit = BatchLimit::new(4_096, 16 * MIB);
         for rate in [1_000, 1] {
             limit.note_begun(4_096);
             limit.note_done(Span(1_000_000 / rate), Span::from_millis(1_000));

@@ -130,6 +130,8 @@ fn a_request_to_hand_over_does_not_keep_a_leader_that_was_removed() {
     commit(&mut node, 2);
     node.raft.change_membership(node.now, Target::of_voters([2, 3].map(member))).expect("both were heard");
     node.drain();
+    let round = node.latest_round();
+    node.hear(2, heartbeat_answer(2, round));
     commit(&mut node, 3);
     commit(&mut node, 4);
     answer_and_wait(&mut node);

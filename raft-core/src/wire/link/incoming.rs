@@ -11,7 +11,7 @@ use crate::invariant::{Checked, check};
 
 /// What a part costs beside its bytes while it waits.
 const PART_OVERHEAD_BYTES: usize = 64;
-/// The length of a message is only a claim. Beyond so many bytes, its memory grows with what arrives.
+/// The length of a message is only a claim. If it is longer than this, its memory grows with what arrives.
 const CLAIMED_BYTES_MAX: usize = 32 << 10;
 
 #[derive(Clone, Debug, Default)]
@@ -121,7 +121,9 @@ impl Lane {
         if bytes.len() == total {
             Some(Cow::Borrowed(bytes)).into_iter().filter(|_| total > 0).for_each(arrived);
         } else {
-            self.begun.reserve_exact(total.min(CLAIMED_BYTES_MAX).saturating_sub(self.begun.len()));
+            if total <= CLAIMED_BYTES_MAX {
+                self.begun.reserve_exact(total.saturating_sub(self.begun.len()));
+            }
             self.begun.extend_from_slice(bytes.get(self.begun.len() - offset..).unwrap_or_default());
             if self.begun.len() < total {
                 return;

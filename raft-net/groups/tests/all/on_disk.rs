@@ -137,7 +137,12 @@ async fn a_forced_bootstrap_keeps_the_entries_beyond_a_gap_that_the_store_covers
     for has_other_voter in [false, true] {
         let cluster = Cluster::initialised(2);
         let stores = Stores::new(&cluster);
-        let start = async |id| launch(&cluster, config(&cluster, id), stores.clone()).await.unwrap().0;
+        let settings = |id| {
+            let mut settings = config(&cluster, id);
+            settings.options.replica.snapshot_after_bytes = 1 << 20;
+            settings
+        };
+        let start = async |id| launch(&cluster, settings(id), stores.clone()).await.unwrap().0;
         let (survivor, lost) = (start(1).await, start(2).await);
         let id = survivor.found(0).await.unwrap().id();
         if has_other_voter {
@@ -152,7 +157,7 @@ async fn a_forced_bootstrap_keeps_the_entries_beyond_a_gap_that_the_store_covers
         tokio::join!(survivor.shutdown(), lost.shutdown());
 
         fs::write(&store, synced).unwrap();
-        let mut settings = config(&cluster, 1);
+        let mut settings = settings(1);
         damage_log(&settings.directory, &[0xD5; 6]);
         settings.root.on_damage = OnDamage::Refuse;
         let refused = launch(&cluster, settings, stores.clone()).await.map(drop);
