@@ -8,7 +8,7 @@ use raft_sim_world::plan::StormFault::{self, FullDisk, Machine, State, Threads};
 use raft_sim_world::steps::{Fault, Links, Move};
 use raft_sim_world::world::{Host, Verdict};
 
-pub(crate) use self::damage::{damage_end_of_log, uncover};
+pub(crate) use self::damage::{damage_end_of_log, damage_entry, uncover};
 use crate::cluster::{Cluster, Fuse, Mishap, Work};
 use crate::judge::DiskRecord;
 use crate::run::Run;

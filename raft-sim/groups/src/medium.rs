@@ -235,8 +235,19 @@ impl Medium {
             .entries
             .iter()
             .filter(|((slot, id), kept)| !taken.insert((*slot, kept.previous)) && is_needed(slot, id));
-        let file = |number| self.segments().iter().find(|it| it.number == number).map(Segment::file);
-        later.filter_map(|(_, kept)| Some((file(kept.place.0)?, kept.place.1))).collect()
+        later.filter_map(|(_, kept)| self.place_of_record(kept)).collect()
+    }
+
+    /// The file and the sector of a group's entry, unless a snapshot covers it.
+    pub(crate) fn place_of(&self, group: usize, index: Index) -> Option<(String, usize)> {
+        let (slot, row) = self.rows.iter().find(|(_, row)| row.group == group && !row.is_removed)?;
+        let is_needed = row.snapshot.as_ref().is_none_or(|(_, meta)| meta.last.index < index);
+        let mut of_log = self.entries.range((*slot, row.base)..=(*slot, row.last));
+        self.place_of_record(of_log.rfind(|((_, id), _)| is_needed && id.index == index)?.1)
+    }
+
+    fn place_of_record(&self, Kept { place: (number, sector), .. }: &Kept) -> Option<(String, usize)> {
+        self.segments().iter().find(|it| it.number == *number).map(|segment| (segment.file(), *sector))
     }
 
     /// Whom it hits that a file had some bytes, and now has others.

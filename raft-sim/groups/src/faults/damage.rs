@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use raft_core::Index;
 use raft_sim_world::dice::Dice;
 use raft_sim_world::disk::SECTOR;
 use raft_sim_world::trace::What;
@@ -61,6 +62,14 @@ pub(crate) fn uncover(cluster: &mut Cluster<'_>) {
     if let Some((node, (file, sector))) = places.get(cluster.env.world.dice.place(places.len())) {
         cluster.env.count("fault: damage to an entry that has replaced another");
         change(cluster, *node, file, Damage::Bit, *sector..sector + 1);
+    }
+}
+
+/// Damages the entry of a group at this index, unless a snapshot covers it.
+pub(crate) fn damage_entry(cluster: &mut Cluster<'_>, node: usize, group: usize, index: Index) {
+    if let Some((file, sector)) = cluster.judge.disks[node].medium.place_of(group, index) {
+        cluster.env.count("fault: damage to an entry that only a store covers");
+        change(cluster, node, &file, Damage::Bit, sector..sector + 1);
     }
 }
 

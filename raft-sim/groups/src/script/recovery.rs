@@ -18,7 +18,8 @@ use crate::cluster::{Fuse, Mishap, Work};
 use crate::hosted::Hosted;
 use crate::operator::created;
 use crate::plan::TIMEOUT;
-use crate::progress;
+use crate::service::Wish;
+use crate::{faults, progress};
 
 /// A plausible time since 1970. The new log goes on after that many microseconds.
 pub(super) const TIME_OF_DAY: Duration = Duration::from_secs(1_800_000_000);
@@ -44,12 +45,20 @@ impl Run<'_> {
         let Some(&old) = groups.get(self.cluster.env.world.dice.place(groups.len())) else { return Ok(()) };
         let holders = Vec::from_iter((0..nodes).filter(|node| self.cluster.replica(*node, old).is_some()));
         let survivor = self.cluster.env.world.dice.pick(&holders);
+        let synced = self.write_beyond_store(survivor, old)?;
         let (digest, backup) = self.look_at_state(survivor, old)?;
         (self.operator.is_away, self.cluster.judge.groups[old].is_void) = (true, true);
         for node in (0..nodes).filter(|node| *node != survivor) {
             self.cluster.command(node, old, &Groups::force_remove);
         }
         let backup = self.cluster.env.world.dice.one_in(2).then_some(backup);
+        if let Some(synced) = synced.filter(|_| backup.is_none()) {
+            self.until("does not end its batch", survivor, &mut |run| {
+                run.cluster.machines[survivor].is_between_batches()
+            })?;
+            self.cluster.crash(survivor, Mishap::Kill);
+            faults::damage_entry(&mut self.cluster, survivor, old, synced);
+        }
         let group = self.bring_back(survivor, old, backup)?;
         let id = self.cluster.judge.groups[group].id;
         self.stage("the other nodes enter it");
@@ -73,6 +82,20 @@ impl Run<'_> {
         }
         self.cluster.env.count("judged: a group is recovered");
         self.pass(TIMEOUT)
+    }
+
+    /// If a replica has a store, syncs it, and then commits a command that a crash takes from it. Returns the last entry that is synced.
+    /// The log can lose that one, and a forced bootstrap must still keep the later ones.
+    fn write_beyond_store(&mut self, node: usize, group: usize) -> Result<Option<Index>, End> {
+        let synced = self.inspect(node, group, |applier| {
+            (applier.has_store() && applier.sync().is_ok()).then(|| applier.applied())
+        })?;
+        if synced.is_some() {
+            self.load.ask(&mut self.cluster, group, node, Wish::Write, 0);
+            self.pass(3 * TIMEOUT)?;
+            self.drain(None)?;
+        }
+        Ok(synced)
     }
 
     /// Repeats a restore or a forced bootstrap until it has succeeded. Returns the group that has the data then.
@@ -116,17 +139,26 @@ impl Run<'_> {
 
     /// The digest and a backup of a replica's state.
     fn look_at_state(&mut self, node: usize, group: usize) -> Result<(Option<u64>, Pipe), End> {
+        self.inspect(node, group, |applier| {
+            let mut backup = Written(Vec::new());
+            let written = applier.backup().and_then(|it| it.write(TIME_OF_DAY, &mut backup));
+            written.expect("no store fails at rest");
+            (applier.state().state.borrow().digest(), Pipe(backup.0))
+        })
+    }
+
+    fn inspect<T: Send + 'static>(
+        &mut self,
+        node: usize,
+        group: usize,
+        look: fn(&mut Applier<Hosted>) -> T,
+    ) -> Result<T, End> {
         let (id, (sender, receiver)) = (self.cluster.judge.groups[group].id, channel());
         let mut found = None;
         self.until("does not show its state", node, &mut |run| {
             found = receiver.try_iter().last();
             let sender = sender.clone();
-            let look = move |applier: &mut Applier<Hosted>| {
-                let mut backup = Written(Vec::new());
-                let written = applier.backup().and_then(|it| it.write(TIME_OF_DAY, &mut backup));
-                written.expect("no store fails at rest");
-                _ = sender.send((applier.state().state.borrow().digest(), Pipe(backup.0)));
-            };
+            let look = move |applier: &mut Applier<Hosted>| _ = sender.send(look(applier));
             if found.is_none() {
                 run.cluster.call(node, |groups, now| _ = groups.inspect(now, id, look));
             }
