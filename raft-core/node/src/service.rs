@@ -8,6 +8,7 @@ mod calls;
 mod changes;
 mod clients;
 mod reads;
+mod small_map;
 mod waits;
 
 use alloc::collections::VecDeque;

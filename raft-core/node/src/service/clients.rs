@@ -6,13 +6,14 @@
 //!    └──── pause <────┴──────────────────┘
 //! ```
 
-use alloc::collections::{BTreeMap, BTreeSet, VecDeque};
+use alloc::collections::VecDeque;
 use alloc::vec::Vec;
 
 use raft_core::replica::erased::{AnyCommand, AnyQuery, Erased};
 use raft_core::replica::{Outcome, OutcomeOf, SessionId, SessionRequest, Ticket};
 use raft_core::{Instant, Refused, Span};
 
+use super::small_map::SmallMap;
 use super::{Answer, Call, ClientId, Inspection, Served, Server, Unanswered};
 
 /// The pause before the second try. It doubles each time.
@@ -30,11 +31,11 @@ pub(super) enum Request {
 /// All clients of a replica.
 #[derive(Default)]
 pub(super) struct Clients {
-    clients: BTreeMap<ClientId, Client>,
-    calls: BTreeMap<Call, Tries>,
-    tickets: BTreeMap<Ticket, Purpose>,
+    clients: SmallMap<ClientId, Client>,
+    calls: SmallMap<Call, Tries>,
+    tickets: SmallMap<Ticket, Purpose>,
     /// The `wakes_at` of each call.
-    timers: BTreeSet<(Instant, Call)>,
+    timers: SmallMap<(Instant, Call), ()>,
     ended: VecDeque<Served>,
 }
 
@@ -49,7 +50,7 @@ struct Session {
     /// The last number that was given out.
     last: u64,
     /// The numbers whose calls have not ended. The cluster keeps their responses.
-    open: BTreeSet<u64>,
+    open: SmallMap<u64, ()>,
 }
 
 enum Purpose {
@@ -93,7 +94,7 @@ impl Clients {
             wakes_at: deadline,
         };
         self.calls.insert(call, tries);
-        self.timers.insert((deadline, call));
+        self.timers.insert((deadline, call), ());
         self.send(now, call, server);
     }
 
@@ -118,7 +119,7 @@ impl Clients {
                     (Some(number), _) => number,
                     (None, Some(Client::Open(session))) => {
                         session.last += 1;
-                        session.open.insert(session.last);
+                        session.open.insert(session.last, ());
                         *tries.number.insert((session.id, session.last))
                     }
                     (None, Some(Client::Opening(waiting))) => return waiting.push(call),
@@ -127,9 +128,9 @@ impl Clients {
                         return self.begin_opening(now, call, client, server);
                     }
                 };
-                let first = session_of(&mut self.clients, *client, session).and_then(|it| it.open.first());
-                server
-                    .propose(SessionRequest { session, sequence, unanswered: *first.unwrap_or(&0) }, command)
+                let first =
+                    session_of(&mut self.clients, *client, session).and_then(|it| it.open.first_key());
+                server.propose(SessionRequest { session, sequence, unanswered: first.unwrap_or(0) }, command)
             }
         };
         match sent {
@@ -155,9 +156,9 @@ impl Clients {
     pub(super) fn shrink_to_fit(&mut self) -> bool {
         if self.calls.is_empty() && self.tickets.is_empty() && self.ended.is_empty() {
             *self = Clients { clients: core::mem::take(&mut self.clients), ..Clients::default() };
-            for client in self.clients.values_mut() {
+            for (_, client) in self.clients.iter_mut() {
                 if let Client::Open(session) = client {
-                    session.open.clear();
+                    session.open = SmallMap::default();
                 }
             }
             return self.clients.is_empty();
@@ -175,7 +176,7 @@ impl Clients {
     }
 
     pub(super) fn has(&self, ticket: Ticket) -> bool {
-        self.tickets.contains_key(&ticket)
+        self.tickets.get(&ticket).is_some()
     }
 
     /// The call that this ticket is a try of.
@@ -211,7 +212,7 @@ impl Clients {
         let Outcome::Opened(id) = *outcome else {
             return waiting.into_iter().flatten().for_each(|call| self.pause(now, call, refusal(outcome)));
         };
-        self.clients.insert(client, Client::Open(Session { id, last: 0, open: BTreeSet::new() }));
+        self.clients.insert(client, Client::Open(Session { id, last: 0, open: SmallMap::default() }));
         match waiting {
             Some(waiting) => waiting.into_iter().for_each(|call| self.send(now, call, server)),
             None => self.close(client, server),
@@ -274,11 +275,11 @@ impl Clients {
 
     /// There is a new leader, so what the tries have met tells nothing of the next one.
     pub(super) fn end_pauses(&mut self, now: Instant) {
-        for (call, tries) in &mut self.calls {
+        for (call, tries) in self.calls.iter_mut() {
             tries.pause = PAUSE_MIN;
             if (now..tries.deadline).contains(&tries.wakes_at) {
                 self.timers.remove(&(core::mem::replace(&mut tries.wakes_at, now), *call));
-                self.timers.insert((now, *call));
+                self.timers.insert((now, *call), ());
             }
         }
     }
@@ -287,7 +288,7 @@ impl Clients {
         let Some(tries) = self.calls.get_mut(&call) else { return };
         self.timers.remove(&(tries.wakes_at, call));
         tries.wakes_at = at.min(tries.deadline);
-        self.timers.insert((tries.wakes_at, call));
+        self.timers.insert((tries.wakes_at, call), ());
     }
 
     /// Ends a call, although a try may be under way.
@@ -318,8 +319,8 @@ impl Clients {
 
     /// Tries again after a pause, and ends the calls whose time is over or for which nobody waits.
     pub(super) fn tick(&mut self, now: Instant, is_awaited: &dyn Fn(Call) -> bool, server: &mut dyn Server) {
-        while let Some(&(_, call)) = self.timers.first().filter(|(at, _)| *at <= now) {
-            if self.calls[&call].deadline <= now || !is_awaited(call) {
+        while let Some((_, call)) = self.timers.first_key().filter(|(at, _)| *at <= now) {
+            if self.calls.get(&call).expect("each timer has a call").deadline <= now || !is_awaited(call) {
                 self.abandon(call, server);
             } else {
                 self.wake_at(call, Instant(u64::MAX));
@@ -329,14 +330,13 @@ impl Clients {
     }
 
     pub(super) fn next_tick(&self) -> Option<Instant> {
-        self.timers.first().map(|(at, _)| *at)
+        self.timers.first_key().map(|(at, _)| at)
     }
 
     /// The node stops, and ends all calls.
     pub(super) fn stop(&mut self) {
-        while let Some(mut first) = self.calls.first_entry() {
-            first.get_mut().refused = Refused::Stopped;
-            let call = *first.key();
+        self.calls.iter_mut().for_each(|(_, tries)| tries.refused = Refused::Stopped);
+        while let Some(call) = self.calls.first_key() {
             self.fail(call);
         }
     }
@@ -348,7 +348,7 @@ impl Clients {
 
 /// The session of a client, if it is still this one.
 fn session_of(
-    clients: &mut BTreeMap<ClientId, Client>,
+    clients: &mut SmallMap<ClientId, Client>,
     client: ClientId,
     id: SessionId,
 ) -> Option<&mut Session> {
