@@ -31,6 +31,12 @@ impl<T, const N: usize> ShortQueue<T, N> {
         ShortQueue { len: 0, spilled: None, inline: [const { None }; N] }
     }
 
+    #[inline]
+    pub(crate) fn with_capacity(capacity: usize) -> ShortQueue<T, N> {
+        let spilled = (capacity > N).then(|| Box::new(VecDeque::with_capacity(capacity)));
+        ShortQueue { spilled, ..ShortQueue::new() }
+    }
+
     #[inline(always)]
     pub(crate) fn len(&self) -> usize {
         self.len
@@ -207,6 +213,16 @@ impl<T, const N: usize> Index<usize> for ShortQueue<T, N> {
     #[inline(always)]
     fn index(&self, position: usize) -> &T {
         self.get(position).expect("the position is within the queue")
+    }
+}
+
+impl<T, const N: usize> FromIterator<T> for ShortQueue<T, N> {
+    #[inline]
+    fn from_iter<I: IntoIterator<Item = T>>(items: I) -> ShortQueue<T, N> {
+        let items = items.into_iter();
+        let mut queue = ShortQueue::with_capacity(items.size_hint().0);
+        queue.extend(items);
+        queue
     }
 }
 

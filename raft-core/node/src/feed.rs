@@ -10,7 +10,7 @@ use bytes::Bytes;
 use raft_core::journal::ReadBytes;
 use raft_core::replica::command::{ReplicaCommand, split_stamp};
 use raft_core::replica::{LoadJob, StateMachine, Worked};
-use raft_core::{Entry, Index, Loaded, Payload};
+use raft_core::{Entry, Index, Loaded, Payload, Raft};
 
 use crate::service::View;
 
@@ -140,14 +140,14 @@ impl Skipped {
     }
 
     /// Call it with each result of the applier.
-    pub fn note<S: StateMachine>(&mut self, worked: &Worked<S>, log_start: Index) {
+    pub fn note<S: StateMachine>(&mut self, worked: &Worked<S>, raft: &Raft) {
         if let Some(last) = worked.restored_through() {
             *self = Skipped::after(last);
         }
         worked
             .applied_entries()
             .filter(|(_, is_skipped)| *is_skipped)
-            .for_each(|(index, _)| self.push(index, log_start));
+            .for_each(|(index, _)| self.push(index, raft.status().log_start));
     }
 
     /// Notes one skipped command, and forgets those that the log no longer has.

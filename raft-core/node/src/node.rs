@@ -232,7 +232,7 @@ impl Node {
 
     /// Takes the result of the applier's work.
     pub fn handle_worked(&mut self, now: Instant, worked: Worked<Erased>) {
-        self.skipped.note(&worked, self.replica.raft().status().log_start);
+        self.skipped.note(&worked, self.replica.raft());
         self.replica.handle_worked(now, worked);
         self.serve(now, |service, door| service.handle_progress(now, door));
     }

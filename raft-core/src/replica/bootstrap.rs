@@ -325,7 +325,10 @@ pub(super) fn catch_up_from<S: StateMachine>(
                 let last = plan.snapshot().last;
                 Task::Restore(Box::new(RestoreJob { plan, last }))
             }
-            None => Task::Apply { entries: load(applier.last.index.next(), read)?, queries: Vec::new() },
+            None => Task::Apply {
+                entries: load(applier.last.index.next(), read)?.into_iter().collect(),
+                queries: Vec::new(),
+            },
         };
         let worked = applier.run(Work { task, rules: Rules::of(config), look: None }, read, &mut || false);
         if let Some(reason) = worked.failure {

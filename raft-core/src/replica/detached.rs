@@ -17,7 +17,7 @@ use super::clients::CommandChecks;
 use super::sessions::Sessions;
 use super::store::{Misfit, StoreError, Stored};
 use super::types::{Program, check_stored};
-use super::work::{Done, Task, Work, Worked};
+use super::work::{Done, Few, Task, Work, Worked};
 use super::{Outcome, Replica, ReplicaConfig, RestoreJob, StateMachine, StopReason, Ticket};
 use crate::entry::Entry;
 use crate::error::RestoreError;
@@ -264,18 +264,18 @@ impl<S: StateMachine> Replica<S> {
         if backlog.is_turn_of_queries && may_answer && !is_put_off() {
             let queries = self.tickets.copy_ready(self.applied, blocked, young, WORK_MAX);
             if !queries.is_empty() {
-                return Some(Task::Apply { entries: Vec::new(), queries });
+                return Some(Task::Apply { entries: Few::new(), queries });
             }
         }
         let count = pause_at.map_or(WORK_MAX, |at| (at.0 - self.applied.0).min(WORK_MAX as u64) as usize);
-        let entries: Vec<Entry> =
+        let entries: Few<Entry> =
             (0..count.min(backlog.entries.len())).map(|at| backlog.entries[at].clone()).collect();
         if entries.is_empty()
             && let Some(job) = backlog.restore.take()
         {
             return Some(Task::Restore(job));
         }
-        let reaches = entries.last().map_or(self.applied, |entry| entry.index);
+        let reaches = entries.back().map_or(self.applied, |entry| entry.index);
         let queries =
             if may_answer { self.tickets.copy_ready(reaches, blocked, young, WORK_MAX) } else { Vec::new() };
         (!entries.is_empty() || !queries.is_empty()).then_some(Task::Apply { entries, queries })
@@ -294,7 +294,7 @@ impl<S: StateMachine> Replica<S> {
         self.advance(now);
         self.note_glance(worked.glance);
         let taken = match worked.done {
-            Done::Applied { entries, answers, excess } => {
+            Done::Applied { entries, answers, excess, .. } => {
                 self.take_applied(entries, answers).map(|()| self.note_excess(excess))
             }
             Done::Frozen(due, content) => {
@@ -330,7 +330,7 @@ impl<S: StateMachine> Replica<S> {
 
     fn take_applied(
         &mut self,
-        entries: Vec<Applied<S::Response, S::Answer>>,
+        mut entries: Few<Applied<S::Response, S::Answer>>,
         answers: Vec<(Ticket, S::Answer)>,
     ) -> Result<(), StopReason> {
         self.note_pace(entries.len() as u64);
@@ -342,7 +342,7 @@ impl<S: StateMachine> Replica<S> {
                 backlog.queries_again = self.now.plus(Span(pause));
             }
         }
-        for mut applied in entries {
+        while let Some(mut applied) = entries.pop_front() {
             let next = self.backlog.as_mut().and_then(Backlog::pop);
             let entry = next.filter(|next| next.id() == applied.id).expect("the result is of the last work");
             if self.is_damaged {

@@ -24,7 +24,7 @@ pub use super::clients::encode_command;
 use super::detached::TakeStore;
 use super::store::{Misfit, Owner, StoreError};
 use super::types::Program;
-use super::work::{Done, Look, Seen, Task};
+use super::work::{Done, Few, Look, Seen, Task};
 use super::{
     Applier, Backup, DetachError, HashJob, LoadJob, Outcome, Replica, ReplicaConfig, StateMachine, Work,
     Worked,
@@ -155,8 +155,11 @@ impl Worked<Erased> {
 impl<S: StateMachine> Worked<S> {
     #[inline]
     pub fn applied_entries(&self) -> impl ExactSizeIterator<Item = (Index, bool)> {
-        let entries = if let Done::Applied { entries, .. } = &self.done { &entries[..] } else { &[] };
-        entries.iter().map(|entry| (entry.id.index, entry.is_skipped))
+        let entries = if let Done::Applied { entries, .. } = &self.done { Some(entries) } else { None };
+        (0..entries.map_or(0, Few::len)).map(move |place| {
+            let entry = &entries.expect("it has a length")[place];
+            (entry.id.index, entry.is_skipped)
+        })
     }
 
     /// Whether the work has only applied entries and answered queries.
@@ -295,7 +298,13 @@ where
     ) -> Worked<Erased> {
         let work = Work { task: open_task::<S>(task), rules, look };
         let Worked { done, failure, glance, steps, seen } = Applier::run(self, work, read, is_time_up);
-        Worked { done: erase_done::<S>(done), failure, glance, steps, seen: seen.map(erase_seen::<S>) }
+        Worked {
+            done: erase_done::<S>(done),
+            failure,
+            glance,
+            steps,
+            seen: seen.map(|seen| Box::new(erase_seen::<S>(*seen))),
+        }
     }
 
     fn sync(&mut self) -> Result<(), StoreError> {
@@ -339,12 +348,17 @@ where
     S: StateMachine<Response: Send, Answer: Send> + 'static,
 {
     match done {
-        Done::Applied { entries, answers, excess } => Done::Applied {
+        Done::Applied { mut entries, spent, answers, excess } => Done::Applied {
+            spent,
             excess,
-            entries: map_all(entries, |Applied { id, is_command, is_skipped, outcome, digest }| {
-                let outcome = outcome.map(|(origin, outcome)| (origin, erase_outcome::<S>(outcome)));
-                Applied { id, is_command, is_skipped, outcome, digest }
-            }),
+            entries: (0..entries.len())
+                .map(|_| {
+                    let Applied { id, is_command, is_skipped, outcome, digest } =
+                        entries.pop_front().expect("it was counted");
+                    let outcome = outcome.map(|(origin, outcome)| (origin, erase_outcome::<S>(outcome)));
+                    Applied { id, is_command, is_skipped, outcome, digest }
+                })
+                .collect(),
             answers: map_all(answers, |(ticket, answer)| (ticket, AnyAnswer::new(answer))),
         },
         Done::Frozen(due, content) => {

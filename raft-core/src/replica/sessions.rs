@@ -194,6 +194,19 @@ impl Sessions {
         excess
     }
 
+    #[cfg(feature = "groups")]
+    #[inline]
+    pub(super) fn prefetch_first(&self) {
+        self.open.front().into_iter().for_each(crate::prefetch::prefetch);
+        self.uses.back().into_iter().for_each(crate::prefetch::prefetch);
+    }
+
+    #[cfg(feature = "groups")]
+    #[inline]
+    pub(super) fn prefetch_first_response(&self) {
+        self.open.front().and_then(|it| it.responses.front()).into_iter().for_each(crate::prefetch::prefetch);
+    }
+
     /// The number of open sessions.
     #[must_use]
     pub fn count(&self) -> usize {

@@ -13,6 +13,7 @@ use super::{RestoreJob, SessionId, StateMachine, StopReason, Ticket};
 use crate::entry::Entry;
 use crate::journal::ReadBytes;
 use crate::message::StateDigest;
+use crate::short_queue::ShortQueue;
 use crate::snapshot::{Source, SourceError};
 use crate::types::{Index, LogId};
 
@@ -27,11 +28,14 @@ pub struct Work<S: StateMachine> {
     pub(super) look: Option<Look>,
 }
 
+/// Among many groups, most works have a single entry. It needs no allocation, which another thread would have to free.
+pub(super) type Few<T> = ShortQueue<T, 1>;
+
 #[derive(Clone)]
 pub(super) enum Task<Q> {
     /// Each query is answered if the state reaches its index.
     Apply {
-        entries: Vec<Entry>,
+        entries: Few<Entry>,
         queries: Vec<(Index, Ticket, Q)>,
     },
     Freeze(Box<DueSnapshot>),
@@ -72,7 +76,7 @@ pub struct Worked<S: StateMachine> {
     pub(super) glance: Glance,
     /// How often the host let the work go on.
     pub(super) steps: u32,
-    pub(super) seen: Option<Seen<S::Image>>,
+    pub(super) seen: Option<Box<Seen<S::Image>>>,
 }
 
 /// The content of a snapshot. A checkpoint has none.
@@ -81,7 +85,9 @@ type Content<I> = Option<Box<(Sessions, I)>>;
 #[derive(Clone)]
 pub(super) enum Done<R, A, I> {
     Applied {
-        entries: Vec<Applied<R, A>>,
+        entries: Few<Applied<R, A>>,
+        /// The entries of the work. They share their commands with the backlog, so only the replica's thread touches the reference counts.
+        spent: Few<Entry>,
         answers: Vec<(Ticket, A)>,
         /// The sessions above the limit of bytes.
         excess: Vec<SessionId>,
@@ -102,6 +108,36 @@ impl<S: StateMachine> Work<S> {
     #[must_use]
     pub fn is_restore(&self) -> bool {
         matches!(self.task, Task::Restore(_))
+    }
+}
+
+#[cfg(feature = "groups")]
+#[doc(hidden)]
+impl<S: StateMachine> Work<S> {
+    /// Prefetches the beginning of the first command.
+    #[inline]
+    pub fn prefetch(&self) {
+        if let Task::Apply { entries, .. } = &self.task
+            && let Some(Entry { payload: crate::entry::Payload::Command(command), .. }) = entries.front()
+        {
+            crate::prefetch::prefetch(&command[..command.len().min(512)]);
+        }
+    }
+}
+
+#[cfg(feature = "groups")]
+#[doc(hidden)]
+impl<S: StateMachine> Applier<S> {
+    /// Prefetches the first session, which among many groups is often the only one.
+    #[inline]
+    pub fn prefetch_session(&self) {
+        self.sessions.prefetch_first();
+    }
+
+    /// Prefetches the oldest stored response of the first session. The next command of that session discards it.
+    #[inline]
+    pub fn prefetch_response(&self) {
+        self.sessions.prefetch_first_response();
     }
 }
 
@@ -166,12 +202,13 @@ impl<S: StateMachine> Applier<S> {
         let whole = self.check_whole().map_err(StopReason::from);
         let result = whole.and_then(|()| match work.task {
             Task::Apply { entries, queries } => {
-                let (mut applied, mut answers) = (Vec::with_capacity(entries.len()), Vec::new());
+                let (mut applied, mut answers) = (Few::with_capacity(entries.len()), Vec::new());
                 let result = self
                     .apply_all(&entries, work.rules, &mut slice, &mut applied)
                     .and_then(|()| self.answer_all(queries, &mut slice, &mut answers));
                 done = Done::Applied {
                     entries: applied,
+                    spent: entries,
                     answers,
                     excess: self.sessions.excess(work.rules.session_bytes_max),
                 };
@@ -195,7 +232,7 @@ impl<S: StateMachine> Applier<S> {
             Task::Sync => self.sync().map_err(StopReason::from),
             Task::Nothing => Ok(()),
         });
-        let seen = work.look.map(|look| self.see(look));
+        let seen = work.look.map(|look| Box::new(self.see(look)));
         let failure = result.err().inspect(|_| self.note_failure());
         let glance = if failure.is_none() { self.whole_glance() } else { Glance::default() };
         Worked { done, failure, glance, steps: slice.steps, seen }
@@ -212,13 +249,13 @@ impl<S: StateMachine> Applier<S> {
 
     fn apply_all(
         &mut self,
-        entries: &[Entry],
+        entries: &Few<Entry>,
         rules: Rules,
         slice: &mut Slice<'_>,
-        applied: &mut Vec<Applied<S::Response, S::Answer>>,
+        applied: &mut Few<Applied<S::Response, S::Answer>>,
     ) -> Result<(), StopReason> {
         for (_, entry) in entries.iter().enumerate().take_while(|(place, _)| slice.takes(*place)) {
-            applied.push(self.apply(entry, rules)?);
+            applied.push_back(self.apply(entry, rules)?);
         }
         Ok(self.commit()?)
     }

@@ -132,7 +132,7 @@ impl<S: StateMachine> Group<S> {
                 running.applier = Some(applier);
                 let Some(mut worked) = worked else { return };
                 let hash_job = worked.take_hash_job();
-                running.skipped.note(&worked, running.replica.raft().status().log_start);
+                running.skipped.note(&worked, running.replica.raft());
                 running.replica.handle_worked(now, worked);
                 node.charge_hashing(&mut running.replica);
                 if let Some(job) = hash_job {

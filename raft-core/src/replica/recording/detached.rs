@@ -70,7 +70,7 @@ impl<S: StateMachine> Recorder<S> {
     /// # Panics
     /// If no work is outstanding.
     pub fn handle_worked(&mut self, now: Instant, mut worked: Worked<S>) {
-        self.seen = worked.seen.take().map(Box::new);
+        self.seen = worked.seen.take();
         if core::mem::take(&mut self.is_looking) {
             return;
         }
