@@ -9,6 +9,7 @@ mod group;
 mod inbox;
 mod jobs;
 mod lifecycle;
+mod lookahead;
 mod messages;
 mod moves;
 mod node;
@@ -37,6 +38,7 @@ use self::arrivals::Arrivals;
 pub(crate) use self::founding::FOUNDERS_MAX;
 pub use self::founding::Founder;
 use self::group::Group;
+pub use self::lookahead::LOOKAHEAD;
 use self::node::Node;
 pub use self::recovery::Recovery;
 pub(crate) use self::serving::Door;
@@ -138,6 +140,21 @@ impl<S: StateMachine> Groups<S> {
     /// ```
     #[must_use]
     pub fn poll_action_applying(&mut self, guard: &mut Guard<'_>) -> Option<Action<S>> {
+        let action = self.poll_turns(guard);
+        if action.is_some() || self.node.has_failed {
+            return action;
+        }
+        let job = self.poll_check().or_else(|| self.poll_collection());
+        // A batch that creates a file blocks the refill, and only a failed refill shows that the disk is full.
+        job.or_else(|| self.poll_reserve()).or_else(|| self.poll_batch())
+    }
+
+    /// Returns only the actions of the groups, and leaves the batch open. A host can call it between the inputs of a round, while their
+    /// groups are in the processor's cache.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn poll_turns(&mut self, guard: &mut Guard<'_>) -> Option<Action<S>> {
         loop {
             if let Some(action) = self.node.out.pop_front() {
                 return Some(action);
@@ -152,16 +169,10 @@ impl<S: StateMachine> Groups<S> {
             if !self.node.has_follow_up() && self.visit_next(guard) {
                 continue;
             }
-            match self.poll_ready() {
-                Some(handle) => match handle.get_mut(&mut self.groups) {
-                    Some(group) => group.take_turn(&mut self.node, guard),
-                    None => self.node.end_turns(handle.key),
-                },
-                None => {
-                    let job = self.poll_check().or_else(|| self.poll_collection());
-                    // A batch that creates a file blocks the refill, and only a failed refill shows that the disk is full.
-                    return job.or_else(|| self.poll_reserve()).or_else(|| self.poll_batch());
-                }
+            let handle = self.poll_ready()?;
+            match handle.get_mut(&mut self.groups) {
+                Some(group) => group.take_turn(&mut self.node, guard),
+                None => self.node.end_turns(handle.key),
             }
         }
     }

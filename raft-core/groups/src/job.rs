@@ -15,7 +15,7 @@ use raft_core::replica::{
     Applier, HashJob, LoadJob, LoadOutcome, Measured, Replica, ReplicaConfig, SnapshotJob, StateMachine,
     StopReason, Work, Worked,
 };
-use raft_core::shared::{FirstSnapshot, SharedStart};
+use raft_core::shared::{FirstSnapshot, SharedStart, prefetch, prefetch_bytes};
 use raft_core::snapshot::Source;
 use raft_node::{Call, Page, PagePlan, Unfed};
 
@@ -219,6 +219,30 @@ impl<S: StateMachine> Job<S> {
     #[must_use]
     pub fn group(&self) -> Option<GroupId> {
         self.0.of.map(|(seat, _)| seat.group)
+    }
+
+    /// Prefetches the job itself, but nothing that it points to.
+    #[doc(hidden)]
+    #[inline]
+    pub fn prefetch(&self) {
+        prefetch(&*self.0);
+    }
+
+    /// Prefetches for the jobs that this thread will run next, in their order. Each step needs what the one before has loaded.
+    #[doc(hidden)]
+    pub fn prefetch_next([next, second, third, fourth]: [Option<&Job<S>>; 4]) {
+        next.and_then(Job::work).into_iter().for_each(|(applier, _)| applier.prefetch_response());
+        second.and_then(Job::work).into_iter().for_each(|(applier, _)| applier.prefetch_session());
+        if let Some((applier, work)) = third.and_then(Job::work) {
+            // A state machine may be of any size.
+            prefetch_bytes(applier, size_of_val(applier).min(1 << 10));
+            work.prefetch();
+        }
+        fourth.into_iter().for_each(Job::prefetch);
+    }
+
+    fn work(&self) -> Option<(&Applier<S>, &Work<S>)> {
+        if let Task::Work(applier, work) = &self.0.task { Some((applier, work)) } else { None }
     }
 
     /// Does the work. If the state machine panics, the host may catch that, and call [`fail`](Job::fail).

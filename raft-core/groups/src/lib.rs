@@ -178,6 +178,8 @@ pub use action::{Action, Event, Figures, GroupId, Seat};
 #[doc(hidden)]
 pub use action::{Signal, Tapped};
 pub use error::{EnterRefusal, FoundingError, GroupError, OpenError};
+#[doc(hidden)]
+pub use groups::LOOKAHEAD;
 pub use groups::{Founder, Groups, Recovery};
 pub use job::{Guard, Host, Job, JobKind};
 #[doc(inline)]

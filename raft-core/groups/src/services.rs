@@ -7,6 +7,7 @@ use core::cmp::Reverse;
 
 use raft_core::replica::erased::erase_outcome;
 use raft_core::replica::{Outcome, StateMachine};
+use raft_core::shared::prefetch;
 use raft_core::{ChangeId, Instant, Refused, Span};
 use raft_node::{Answer, Ask, Call, ClientId, Inspection, Served, Service, Unanswered, Unfed};
 
@@ -60,6 +61,11 @@ impl Services {
         self.open(door);
         self.serve(door, |service, door| service.begin(now, ask, limit, door))
             .expect("the group has a service")
+    }
+
+    /// Prefetches the services of the groups whose calls or replies come next.
+    pub fn prefetch(&self, groups: impl Iterator<Item = GroupId>) {
+        groups.filter_map(|group| self.desks.get(&group)).for_each(|desk| prefetch(&**desk));
     }
 
     /// See [`Service::abandon`].

@@ -8,65 +8,50 @@ use raft_core::Refused;
 use raft_groups::GroupError;
 use raft_net::shared::{Backend, Boxed, GRACE};
 use raft_node::{Ask, ClientId, Unanswered};
+use tokio::sync::oneshot;
 use tokio::time::sleep;
 
-use crate::config::span;
 use crate::engine::{Engine, Served};
 use crate::error::CallError;
 use crate::group::Group;
 use crate::handle::{Effect, PAUSE};
-use crate::input::Input;
+use crate::input::{Input, Request};
 use crate::states::Machine;
 
 impl<S: Machine> Group<S> {
     /// Makes a call that may take `limit`. A look at the state is made again while the replica starts.
     pub(crate) async fn serve(&self, ask: Ask, limit: Duration) -> Result<Served, CallError> {
         let began = Instant::now();
-        if let Ask::Command(..) = ask {
-            let served = self.serve_once(ask, Effect::Possible, began, limit);
-            return if limit == Duration::MAX {
-                self.handle.unless_stopped(served, CallError::UnknownOutcome).await
-            } else {
-                served.await
-            };
-        }
         if let Ask::Query(_) = ask {
             self.handle.report_abandoned();
         }
-        loop {
-            let effect = if let Ask::Amend(_) = ask { Effect::Possible } else { Effect::None };
-            let served = self.serve_once(ask.clone(), effect, began, limit);
-            // Only a call without a time limit would wait for ever for an event loop that hangs.
-            let served = if ask.may_outlast_limit() || limit == Duration::MAX {
-                self.handle.unless_stopped(served, CallError::Stopped).await
+        let mut next = Some(ask);
+        while let Some(ask) = next.take() {
+            let is_command = matches!(ask, Ask::Command(..));
+            let effect =
+                if is_command || matches!(ask, Ask::Amend(_)) { Effect::Possible } else { Effect::None };
+            let wait = if ask.may_outlast_limit() { Duration::MAX } else { limit.saturating_add(GRACE) };
+            next = (!is_command).then(|| ask.clone());
+            let exchange = || {
+                let (reply, answer) = oneshot::channel();
+                let request = Request::Call { group: self.id(), ask, began, limit, reply };
+                self.handle.exchange(began, wait, effect, request, answer)
+            };
+            // Only a call without a time limit would wait for ever for an event loop that hangs. Rare waits are boxed to keep this future small.
+            let served = if wait == Duration::MAX {
+                let error = if is_command { CallError::UnknownOutcome } else { CallError::Stopped };
+                Box::pin(self.handle.unless_stopped(exchange(), error)).await
             } else {
-                served.await
+                exchange().await
             };
             match served {
-                Err(CallError::Group(GroupError::Starting(_))) if began.elapsed() < limit => {
-                    sleep(PAUSE).await
-                }
-                Err(CallError::Group(GroupError::Starting(_))) => {
-                    return Err(CallError::Refused(Refused::TimedOut));
-                }
+                Err(CallError::Group(GroupError::Starting(_))) if began.elapsed() >= limit => break,
+                Err(CallError::Group(GroupError::Starting(_))) => {}
                 served => return served,
             }
+            Box::pin(sleep(PAUSE)).await;
         }
-    }
-
-    fn serve_once(
-        &self,
-        ask: Ask,
-        effect: Effect,
-        began: Instant,
-        limit: Duration,
-    ) -> impl Future<Output = Result<Served, CallError>> + Send {
-        let (id, left) = (self.id(), move || limit.saturating_sub(began.elapsed()));
-        let wait = if ask.may_outlast_limit() { Duration::MAX } else { left().saturating_add(GRACE) };
-        self.handle.ask(wait, effect, move |engine, reply| {
-            let now = engine.now();
-            engine.callers.begin(&mut engine.groups, now, id, (ask, span(left())), reply);
-        })
+        Err(CallError::Refused(Refused::TimedOut))
     }
 }
 
@@ -98,6 +83,6 @@ impl<S: Machine> Backend for Group<S> {
             let now = engine.now();
             engine.callers.services.close(&mut engine.groups, now, group, client);
         };
-        let _ = self.handle.inputs.send(Input::Request(Box::new(close), None));
+        let _ = self.handle.inputs.send(Input::Notice(Box::new(close)));
     }
 }

@@ -7,6 +7,7 @@
 //! All inputs of a round share one batch and few datagrams.
 
 mod callers;
+mod replies;
 mod waiters;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -16,16 +17,17 @@ use std::time::Duration;
 
 use raft_core::wire::WireError;
 use raft_core::{Instant, Span, Violation};
-use raft_groups::{Action, Event, GroupId, Groups};
+use raft_groups::{Action, Event, GroupId, Groups, Guard, Job, LOOKAHEAD};
 use raft_net::StopReason;
 use raft_node::Watchdog;
 use tokio::sync::{Semaphore, broadcast};
 
 pub(crate) use self::callers::{Callers, Served, check_member};
+pub(crate) use self::replies::{Courier, Replies};
 pub(crate) use self::waiters::{Awaited, Waiters};
 use crate::config::{GroupsConfig, duration, span};
 use crate::counters::Counters;
-use crate::input::Input;
+use crate::input::{Input, Request};
 use crate::node::NodeFigures;
 use crate::pulse::Pulse;
 use crate::states::Machine;
@@ -34,6 +36,9 @@ use crate::transport::{Datagrams, News, Outlet};
 
 /// The most inputs of a round.
 const INPUTS_MAX: usize = 4_096;
+/// Once so many groups have a request, they take their turns at once. Later they would have left the processor's cache. Fewer groups wait
+/// for the end of the round, so that their further commands join the same append.
+const TURNS_WAITING_MAX: usize = 2 * LOOKAHEAD;
 /// How often the metrics are updated. That looks at each group.
 const PUBLISH_EVERY: Span = Span::from_millis(1_000);
 /// How long a node waits for its threads when one of them is known to hang.
@@ -49,6 +54,8 @@ pub(crate) struct Engine<S: Machine> {
     clock: Box<dyn Fn() -> Instant + Send>,
     ends: Ends<S>,
     threads: Threads<S>,
+    /// Stored only to reuse its capacity.
+    inputs: Vec<Input<S>>,
     /// Batches and jobs on other threads.
     under_way: usize,
     watchdog: Watchdog,
@@ -84,10 +91,11 @@ impl<S: Machine> Engine<S> {
         groups: Groups<S>,
         threads: Threads<S>,
         ends: Ends<S>,
+        replies: Replies,
     ) -> Engine<S> {
         Engine {
             groups,
-            callers: Callers::default(),
+            callers: Callers::new(replies),
             waiters: Waiters::default(),
             counted: NodeFigures::default(),
             counters: Counters::new(config.root.id),
@@ -95,6 +103,7 @@ impl<S: Machine> Engine<S> {
             clock: raft_net::shared::clock(),
             ends,
             threads,
+            inputs: Vec::new(),
             under_way: 0,
             look_at: Instant(0),
             report_at: Instant(0),
@@ -197,19 +206,63 @@ impl<S: Machine> Engine<S> {
                 .filter(|_| !self.is_closing)
                 .fold(deadline.min(self.watchdog.next_look()).min(self.look_at), Instant::min);
             self.ends.pulse.end();
-            let mut first = self.ends.inputs.recv_timeout(duration(wake.since(self.now()))).ok();
+            let first = self.ends.inputs.recv_timeout(duration(wake.since(self.now()))).ok();
             self.ends.pulse.begin();
-            for _ in 0..INPUTS_MAX {
-                let Some(input) = first.take().or_else(|| self.ends.inputs.try_recv().ok()) else { break };
+            self.handle_inputs(first);
+        }
+    }
+
+    /// Handles the inputs of a round, a few at a time, so that their groups can be prefetched.
+    fn handle_inputs(&mut self, first: Option<Input<S>>) {
+        let (mut inputs, mut requests) = (std::mem::take(&mut self.inputs), 0);
+        inputs.extend(first);
+        for _ in 0..INPUTS_MAX / LOOKAHEAD {
+            inputs.extend(self.ends.inputs.try_iter().take(LOOKAHEAD - inputs.len()));
+            if inputs.is_empty() {
+                break;
+            }
+            self.prefetch(inputs.iter().filter_map(Input::group));
+            for input in inputs.drain(..) {
+                requests += usize::from(matches!(input, Input::Request(_)));
                 self.handle_input(input);
             }
+            if self.groups.turns_waiting() >= TURNS_WAITING_MAX {
+                self.perform(Groups::poll_turns);
+            }
         }
+        self.ends.room.add_permits(requests);
+        self.inputs = inputs;
+    }
+
+    /// Each group takes its turn right after its job, while it is in the processor's cache.
+    fn handle_jobs(&mut self, jobs: Vec<Job<S>>) {
+        let mut jobs = jobs.into_iter();
+        while jobs.len() > 0 {
+            let (next, later) = jobs.as_slice().split_at(jobs.len().min(LOOKAHEAD));
+            self.prefetch(next.iter().filter_map(Job::group));
+            later.iter().take(LOOKAHEAD).for_each(Job::prefetch);
+            for job in jobs.by_ref().take(LOOKAHEAD) {
+                self.under_way -= 1;
+                self.threads.note_done(&job);
+                self.groups.handle_job(self.now(), job);
+                self.perform(Groups::poll_turns);
+            }
+        }
+    }
+
+    fn prefetch(&self, groups: impl Iterator<Item = GroupId> + Clone) {
+        self.callers.services.prefetch(groups.clone());
+        self.groups.prefetch(groups);
     }
 
     fn handle_input(&mut self, input: Input<S>) {
         let now = self.now();
         match input {
-            Input::Request(request, _permit) => request(self),
+            Input::Request(Request::Call { group, ask, began, limit, reply }) => {
+                let left = span(limit.saturating_sub(began.elapsed()));
+                self.callers.begin(&mut self.groups, now, group, (ask, left), reply);
+            }
+            Input::Request(Request::Run(task)) | Input::Notice(task) => task(self),
             Input::Network(_) if self.is_closing => {}
             Input::Network(News::Peers(nodes)) => self.groups.set_peers(now, &nodes),
             Input::Network(News::Arrived(datagrams)) => {
@@ -231,13 +284,7 @@ impl<S: Machine> Engine<S> {
                 self.counted.syncs += syncs;
                 self.groups.handle_batch_done(now);
             }
-            Input::JobsDone(batch) => {
-                for job in batch.take() {
-                    self.under_way -= 1;
-                    self.threads.note_done(&job);
-                    self.groups.handle_job(now, job);
-                }
-            }
+            Input::JobsDone(batch) => self.handle_jobs(batch.take()),
             Input::DiskLow(is_low) => self.groups.handle_disk_low(is_low),
             Input::DiskFailed(what) => self.fail(StopReason::DiskFailed(what)),
             Input::Stop(reason) => _ = self.reason.get_or_insert(reason),
@@ -310,16 +357,17 @@ impl<S: Machine> Engine<S> {
         self.counted.datagrams_dropped += self.ends.outlet.send(datagrams);
     }
 
-    fn poll_action(&mut self) -> Option<Action<S>> {
-        if S::IS_QUICK {
-            self.groups.poll_action_applying(&mut |_, apply| self.threads.apply_in_place(apply))
-        } else {
-            self.groups.poll_action()
-        }
+    /// Performs all actions, and hands the jobs and the replies to their threads.
+    pub(crate) fn perform_actions(&mut self) {
+        self.perform(Groups::poll_action_applying);
+        self.threads.submit_jobs();
+        self.callers.replies.flush();
     }
 
-    pub(crate) fn perform_actions(&mut self) {
-        while let Some(action) = self.poll_action() {
+    fn perform(&mut self, poll: fn(&mut Groups<S>, &mut Guard<'_>) -> Option<Action<S>>) {
+        while let Some(action) = poll(&mut self.groups, &mut |_, apply| {
+            if S::IS_QUICK { self.threads.apply_in_place(apply) } else { Ok(()) }
+        }) {
             let now = self.now();
             let action = self.callers.services.intercept(&mut self.groups, now, action);
             self.callers.perform_duties(&mut self.groups, now);
@@ -348,6 +396,5 @@ impl<S: Machine> Engine<S> {
                 _ => {}
             }
         }
-        self.threads.submit_jobs();
     }
 }

@@ -9,8 +9,8 @@ use raft_core::Refused;
 use raft_groups::{Event, GroupError, GroupId, Groups};
 use raft_net::StopReason;
 use raft_net::shared::Abandoned;
-use tokio::sync::{Semaphore, oneshot, watch};
-use tokio::time::{sleep, timeout};
+use tokio::sync::{Semaphore, SemaphorePermit, oneshot, watch};
+use tokio::time::{sleep, timeout_at};
 
 use crate::config::duration;
 use crate::engine::{Awaited, Engine};
@@ -21,6 +21,8 @@ use crate::states::Machine;
 
 /// Between two tries of a call that is no client's.
 pub(crate) const PAUSE: Duration = Duration::from_millis(20);
+/// A longer limit is cut to this one, so that adding it to a time does not overflow.
+const NEVER: Duration = Duration::from_hours(30 * 365 * 24);
 
 pub(crate) struct Handle<S: Machine> {
     pub(crate) inputs: Sender<Input<S>>,
@@ -72,22 +74,34 @@ impl<S: Machine> Handle<S> {
         request: impl FnOnce(&mut Engine<S>, Reply<T>) + Send + 'static,
     ) -> impl Future<Output = Result<T, CallError>> + Send {
         let (reply, answer) = oneshot::channel();
-        self.exchange(limit, effect, Box::new(|engine| request(engine, reply)), answer)
+        self.exchange(
+            Instant::now(),
+            limit,
+            effect,
+            Request::Run(Box::new(|engine| request(engine, reply))),
+            answer,
+        )
     }
 
-    async fn exchange<T>(
+    /// Sends a request, and waits for its answer until `limit` after the call `began`.
+    pub(crate) async fn exchange<T>(
         &self,
+        began: Instant,
         limit: Duration,
         effect: Effect,
         request: Request<S>,
         answer: oneshot::Receiver<Result<T, CallError>>,
     ) -> Result<T, CallError> {
-        let began = Instant::now();
-        self.send(limit, request).await?;
-        let left = limit.saturating_sub(began.elapsed());
+        let deadline = (began + limit.min(NEVER)).into();
+        // There is nearly always room. The wait is boxed, because it would enlarge the future of each call.
+        match self.room.try_acquire() {
+            Ok(permit) => permit.forget(),
+            Err(_) => Box::pin(self.wait_for_room(deadline)).await?.forget(),
+        }
+        self.inputs.send(Input::Request(request)).map_err(|_| CallError::Stopped)?;
         let answer = match effect {
-            Effect::Possible => timeout(left, self.abandoned.watch(answer)).await,
-            Effect::None => timeout(left, answer).await,
+            Effect::Possible => timeout_at(deadline, self.abandoned.watch(answer)).await,
+            Effect::None => timeout_at(deadline, answer).await,
         };
         match (answer, effect) {
             (Ok(Ok(result)), _) => result,
@@ -104,20 +118,14 @@ impl<S: Machine> Handle<S> {
                 let now = engine.now();
                 engine.callers.abandon_commands(&mut engine.groups, now);
             };
-            let _ = self.inputs.send(Input::Request(Box::new(report), None));
+            let _ = self.inputs.send(Input::Notice(Box::new(report)));
             self.abandoned.note_reported(count);
         }
     }
 
-    async fn send(&self, limit: Duration, request: Request<S>) -> Result<(), CallError> {
-        // There is nearly always room, and then no timer is needed.
-        let permit = match Arc::clone(&self.room).try_acquire_owned() {
-            Ok(permit) => Ok(Ok(permit)),
-            Err(_) => timeout(limit, Arc::clone(&self.room).acquire_owned()).await,
-        };
-        let permit =
-            permit.map_err(|_| CallError::Refused(Refused::TimedOut))?.map_err(|_| CallError::Stopped)?;
-        self.inputs.send(Input::Request(request, Some(permit))).map_err(|_| CallError::Stopped)
+    async fn wait_for_room(&self, deadline: tokio::time::Instant) -> Result<SemaphorePermit<'_>, CallError> {
+        let permit = timeout_at(deadline, self.room.acquire()).await;
+        permit.map_err(|_| CallError::Refused(Refused::TimedOut))?.map_err(|_| CallError::Stopped)
     }
 
     /// A call that the event loop answers at once.
@@ -150,7 +158,7 @@ impl<S: Machine> Handle<S> {
             }
         };
         self.unless_stopped(
-            self.exchange(limit, Effect::Possible, Box::new(request), answer),
+            self.exchange(Instant::now(), limit, Effect::Possible, Request::Run(Box::new(request)), answer),
             CallError::UnknownOutcome,
         )
     }

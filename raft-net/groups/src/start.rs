@@ -13,7 +13,7 @@ use raft_net::{FeatureLevels, Node, StopReason};
 use tokio::sync::{Semaphore, broadcast, oneshot, watch};
 
 use crate::config::GroupsConfig;
-use crate::engine::{Ends, Engine};
+use crate::engine::{Courier, Ends, Engine, Replies};
 use crate::error::StartError;
 use crate::events::{EVENTS_MAX, Events};
 use crate::handle::Handle;
@@ -62,7 +62,9 @@ pub(crate) async fn start<S: Machine, R: Machine>(
         (Ends { inputs, room: Arc::clone(&handle.room), events, outlet, pulse }, root.status().raft.member);
     // This goes before all requests, so that no group is founded at a level that some nodes do not know.
     pass_feature_level(&root, &sender, &mut None).await;
-    let launched = tokio::task::spawn_blocking(move || launch(&config, owner, &states, &sender, ends)).await;
+    let (replies, courier) = Replies::new();
+    let launched =
+        tokio::task::spawn_blocking(move || launch(&config, owner, &states, &sender, ends, replies)).await;
     match launched.unwrap_or_else(|error| Err(StartError::system(format!("recovery died: {error}")))) {
         Ok(ended) => {
             tokio::spawn(supervise(
@@ -71,6 +73,7 @@ pub(crate) async fn start<S: Machine, R: Machine>(
                 Arc::clone(&handle.room),
                 ended,
                 hangs,
+                courier,
                 publish,
             ));
             Ok((handle, root))
@@ -89,6 +92,7 @@ fn launch<S: Machine>(
     states: &Arc<dyn States<S>>,
     inputs: &Sender<Input<S>>,
     ends: Ends<S>,
+    replies: Replies,
 ) -> Result<oneshot::Receiver<StopReason>, StartError> {
     let _span = tracing::info_span!("groups", node = owner.id.0).entered();
     let (files, recovery) = recover(config, owner)?;
@@ -98,7 +102,7 @@ fn launch<S: Machine>(
         StartError::system(format!("no thread for the groups: {error}; raise the limits of the process"))
     };
     let threads = Threads::start(config, files, states, inputs).map_err(no_thread)?;
-    let engine = Engine::new(config, recovery.finish(Instant(0), seed), threads, ends);
+    let engine = Engine::new(config, recovery.finish(Instant(0), seed), threads, ends, replies);
     let (end, ended) = oneshot::channel();
     spawn("groups-loop", Box::new(move || _ = end.send(engine.run()))).map_err(no_thread)?;
     Ok(ended)
@@ -127,6 +131,7 @@ async fn supervise<S: Machine, R: Machine>(
     room: Arc<Semaphore>,
     ended: oneshot::Receiver<StopReason>,
     hangs: impl Future<Output = ()>,
+    courier: Courier,
     publish: watch::Sender<Option<StopReason>>,
 ) {
     let follow_root = async {
@@ -143,6 +148,8 @@ async fn supervise<S: Machine, R: Machine>(
     let reason = tokio::select! {
         reason = ended => reason.unwrap_or(StopReason::Broken),
         () = hangs => StopReason::Broken,
+        // It ends before the stop is published, so a caller who sees the stop has its reply.
+        never = courier.run() => never,
         never = follow_root => never,
         never = follow_level => never,
     };
@@ -161,8 +168,7 @@ async fn pass_feature_level<S: Machine, R: Machine>(
 ) {
     let Ok(FeatureLevels { in_force, .. }) = root.feature_levels().await else { return };
     if passed.replace(in_force) != Some(in_force) {
-        _ = inputs
-            .send(Input::Request(Box::new(move |engine| engine.groups.set_feature_level(in_force)), None));
+        _ = inputs.send(Input::Notice(Box::new(move |engine| engine.groups.set_feature_level(in_force))));
     }
 }
 

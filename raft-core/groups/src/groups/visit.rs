@@ -24,7 +24,7 @@ use crate::job::Guard;
 use crate::memory::Use;
 
 /// So many groups fit into the processor's cache, and need no prefetch.
-const CACHED_GROUPS: usize = 64;
+pub(super) const CACHED_GROUPS: usize = 64;
 
 /// Where the frequent outputs of one replica go.
 struct Outlet<'a, S: StateMachine> {
@@ -143,7 +143,7 @@ pub(super) fn prefetch_next<S: StateMachine>(
 }
 
 #[inline(never)]
-fn prefetch_groups<S: StateMachine>([next, second, third]: [Option<&Group<S>>; 3]) {
+pub(super) fn prefetch_groups<S: StateMachine>([next, second, third]: [Option<&Group<S>>; 3]) {
     if let Some(Phase::Running(running)) = next.map(|group| &group.phase) {
         running.replica.prefetch_parts();
     }
@@ -153,7 +153,7 @@ fn prefetch_groups<S: StateMachine>([next, second, third]: [Option<&Group<S>>; 3
         } else {
             running.replica.prefetch(false)
         }
-        running.applier.iter().for_each(|applier| prefetch(&**applier));
+        running.applier.iter().filter(|_| S::IS_QUICK).for_each(|applier| prefetch(&**applier));
     }
     third.into_iter().for_each(|group| prefetch_bytes(group, offset_of!(Group<S>, phase) + 16));
 }

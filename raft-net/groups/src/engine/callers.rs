@@ -1,13 +1,13 @@
 //! Who waits for the replies of the replicas, and for the calls of the groups' [`Services`].
 
-use std::collections::HashMap;
-
+use foldhash::HashMap;
 use raft_core::replica::erased::{Erased, erase_outcome};
 use raft_core::replica::{Applier, Outcome, OutcomeOf, Ticket};
 use raft_core::{Instant, Refused, Span};
 use raft_groups::{Duty, GroupError, GroupId, Groups, Services};
 use raft_node::{Answer, Ask, Call, Inspection, Unanswered};
 
+use super::replies::{Ended, Replies};
 use crate::error::CallError;
 use crate::input::Reply;
 use crate::states::Machine;
@@ -15,15 +15,24 @@ use crate::states::Machine;
 /// The result of a call of a service. The outer error says why the replica can't serve at all.
 pub(crate) type Served = Result<Answer, Unanswered>;
 
-#[derive(Default)]
 pub(crate) struct Callers {
     pub(crate) services: Services,
     /// Single tries, by the numbers of their tickets.
     tries: HashMap<(GroupId, u64), Reply<OutcomeOf<Erased>>>,
     calls: HashMap<(GroupId, Call), Reply<Served>>,
+    pub(super) replies: Replies,
 }
 
 impl Callers {
+    pub(crate) fn new(replies: Replies) -> Callers {
+        Callers {
+            services: Services::default(),
+            tries: HashMap::default(),
+            calls: HashMap::default(),
+            replies,
+        }
+    }
+
     pub(crate) fn await_ticket(&mut self, group: GroupId, ticket: Ticket, reply: Reply<OutcomeOf<Erased>>) {
         self.tries.insert((group, ticket.0), reply);
     }
@@ -59,7 +68,7 @@ impl Callers {
             *refused = Refused::NotLeader(None);
         }
         if let Some(reply) = self.tries.remove(&(group, ticket.0)) {
-            _ = reply.send(Ok(outcome));
+            self.replies.push(Ended::Try(reply, outcome));
         }
     }
 
@@ -84,9 +93,9 @@ impl Callers {
             let Some(reply) = self.calls.remove(&(group, call)) else { continue };
             match duty {
                 Duty::End(Err(Unanswered::Refused(Refused::Stopped))) => {
-                    _ = reply.send(Err(why_stopped(groups, group)))
+                    self.replies.push(Ended::Call(reply, Err(why_stopped(groups, group))))
                 }
-                Duty::End(result) => _ = reply.send(Ok(result)),
+                Duty::End(result) => self.replies.push(Ended::Call(reply, Ok(result))),
                 Duty::Inspect(inspection) => inspect(groups, now, group, inspection, reply),
             }
         }

@@ -1,5 +1,6 @@
 //! The threads for one kind of job. One that is stuck while jobs wait is replaced, and ends when its job does.
 
+use std::collections::VecDeque;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Weak};
@@ -126,7 +127,7 @@ impl<S: Machine> Drop for Pool<S> {
 
 fn serve<S: Machine>(mut worker: Worker<S>, queue: &Waiting<Job<S>>, signs: &Signs) {
     while !signs.is_replaced.load(SeqCst)
-        && let Some(job) = queue.next(|| worker.release_files())
+        && let Some(job) = queue.next(prefetch, || worker.release_files())
     {
         signs.pulse.begin();
         if !worker.serve(job) {
@@ -134,4 +135,9 @@ fn serve<S: Machine>(mut worker: Worker<S>, queue: &Waiting<Job<S>>, signs: &Sig
         }
         signs.pulse.end();
     }
+}
+
+/// Another thread may take these jobs, but a burst of short jobs is mostly done by the thread that wakes first.
+fn prefetch<S: Machine>(jobs: &VecDeque<Job<S>>) {
+    Job::prefetch_next([0, 1, 2, 3].map(|position| jobs.get(position)));
 }

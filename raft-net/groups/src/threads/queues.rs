@@ -26,9 +26,13 @@ impl<T> Waiting<T> {
         if count == 1 { self.has_changed.notify_one() } else { self.has_changed.notify_all() }
     }
 
-    /// Takes a job. If none is there, it calls `before_waiting` and waits. Returns `None` once the pool is closed.
-    pub(super) fn next(&self, before_waiting: impl FnOnce()) -> Option<T> {
-        if let Some(job) = lock(&self.jobs).as_mut()?.pop_front() {
+    /// Takes a job, and shows those behind it to `look_ahead`. If none is there, it calls `before_waiting` and waits. Returns `None` once the
+    /// pool is closed.
+    pub(super) fn next(&self, look_ahead: fn(&VecDeque<T>), before_waiting: impl FnOnce()) -> Option<T> {
+        if let Some(jobs) = lock(&self.jobs).as_mut()
+            && let Some(job) = jobs.pop_front()
+        {
+            look_ahead(jobs);
             return Some(job);
         }
         before_waiting();
