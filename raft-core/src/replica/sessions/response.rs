@@ -40,7 +40,8 @@ impl StoredResponse {
         let unchecked = if fingerprint.is_none() { format.encode_unchecked(response).ok() } else { None };
         let encoded = unchecked.map_or_else(|| format.encode(response), Ok);
         let bytes = encoded.unwrap_or_else(|why| [UNENCODABLE, why.as_bytes()].concat());
-        StoredResponse { bytes: bytes.into(), fingerprint }
+        // With spare capacity, `Bytes` would keep that, and allocate a header for it.
+        StoredResponse { bytes: bytes.into_boxed_slice().into(), fingerprint }
     }
 
     /// Decodes the bytes of a stored response.
