@@ -1,6 +1,7 @@
 //! All work that may block, but for the batches of the log: calls of state machines, snapshots, and reads.
 
 mod scope;
+mod spares;
 
 use alloc::boxed::Box;
 use alloc::string::String;
@@ -20,6 +21,7 @@ use raft_core::snapshot::Source;
 use raft_node::{Call, Page, PagePlan, Unfed};
 
 use self::scope::Scope;
+pub(crate) use self::spares::Spares;
 use crate::action::{GroupId, Seat};
 use crate::log::{Check, Reading, Slot};
 
@@ -189,9 +191,9 @@ pub(crate) enum Done<S: StateMachine> {
     Failed(String),
 }
 
-impl<S: StateMachine> Job<S> {
+impl<S: StateMachine> Parts<S> {
     #[inline]
-    pub(crate) fn new(of: Option<(Seat, Slot)>, task: Task<S>) -> Job<S> {
+    fn new(of: Option<(Seat, Slot)>, task: Task<S>) -> Parts<S> {
         let (kind, bytes) = match &task {
             Task::Work(_, work) if work.is_restore() => (JobKind::Files, 0),
             Task::Work(..) | Task::Inspect(..) | Task::ScrubStore(..) | Task::Done(_) => (JobKind::Apply, 0),
@@ -206,7 +208,22 @@ impl<S: StateMachine> Job<S> {
             | Task::Reserve(..)
             | Task::Check(_) => (JobKind::Files, 0),
         };
-        Job(Box::new(Parts { of, kind, task, bytes, effects: Effects::default() }))
+        Parts { of, kind, task, bytes, effects: Effects::default() }
+    }
+}
+
+impl<S: StateMachine> Task<S> {
+    /// Leaves a task that owns nothing.
+    #[inline]
+    pub(crate) fn take(&mut self) -> Task<S> {
+        mem::replace(self, Task::Done(Done::Failed(String::new())))
+    }
+}
+
+impl<S: StateMachine> Job<S> {
+    #[inline]
+    pub(crate) fn new(of: Option<(Seat, Slot)>, task: Task<S>) -> Job<S> {
+        Job(Box::new(Parts::new(of, task)))
     }
 
     /// Returns the kind of work that the job does.
@@ -248,7 +265,7 @@ impl<S: StateMachine> Job<S> {
     /// Does the work. If the state machine panics, the host may catch that, and call [`fail`](Job::fail).
     pub fn run(&mut self, host: &mut dyn Host<S>) {
         let Parts { of, task, effects, .. } = &mut *self.0;
-        *task = Task::Done(match (mem::replace(task, Task::Done(Done::Failed(String::new()))), *of) {
+        *task = Task::Done(match (task.take(), *of) {
             (Task::Done(done), _) => done,
             (Task::Read(request, mut reading), _) => {
                 reading.run(host);

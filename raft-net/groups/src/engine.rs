@@ -364,14 +364,24 @@ impl<S: Machine> Engine<S> {
         self.callers.replies.flush();
     }
 
+    /// Tells the services of an action. Returns it, unless it was only for them.
+    #[inline]
+    fn intercept(&mut self, action: Action<S>) -> Option<Action<S>> {
+        // No service needs it, so the clock is not read.
+        if let Action::Job(_) = action {
+            return Some(action);
+        }
+        let now = self.now();
+        let action = self.callers.services.intercept(&mut self.groups, now, action);
+        self.callers.perform_duties(&mut self.groups, now);
+        action
+    }
+
     fn perform(&mut self, poll: fn(&mut Groups<S>, &mut Guard<'_>) -> Option<Action<S>>) {
         while let Some(action) = poll(&mut self.groups, &mut |_, apply| {
             if S::IS_QUICK { self.threads.apply_in_place(apply) } else { Ok(()) }
         }) {
-            let now = self.now();
-            let action = self.callers.services.intercept(&mut self.groups, now, action);
-            self.callers.perform_duties(&mut self.groups, now);
-            let Some(action) = action else { continue };
+            let Some(action) = self.intercept(action) else { continue };
             match action {
                 Action::Disk(batch) => {
                     self.under_way += 1;

@@ -33,6 +33,10 @@ pub(crate) struct Datagrams {
 }
 
 impl Datagrams {
+    fn with_capacity(bytes: usize) -> Datagrams {
+        Datagrams { bytes: Vec::with_capacity(bytes), ..Datagrams::default() }
+    }
+
     pub(crate) fn push(&mut self, node: NodeId, datagram: &[u8]) {
         self.bytes.push(MARK);
         self.bytes.extend_from_slice(datagram);
@@ -146,7 +150,7 @@ impl Endpoint for Shared {
     fn poll_receive(&mut self, context: &mut Context<'_>, inbox: &mut Inbox) -> Poll<io::Result<()>> {
         let has_sent = self.send_waiting(context);
         let polled = self.inner.poll_receive(context, inbox);
-        let mut arrived = Datagrams::default();
+        let mut arrived = Datagrams::with_capacity(inbox.iter().map(|(_, payload)| payload.len()).sum());
         // The root drops and counts what is from no peer.
         inbox.retain(&mut |from, payload| match payload {
             [MARK, datagram @ ..] if self.members.get(&from.id) == Some(&from) => {

@@ -20,7 +20,7 @@ use super::restoring::Restoring;
 use super::survey::Survey;
 use super::writes::Writing;
 use crate::action::{Action, Seat};
-use crate::job::{Inspection, Job, JobKind, Task};
+use crate::job::{Inspection, JobKind, Task};
 use crate::log::Slot;
 
 #[repr(C)] // A visit of a group prefetches only the first fields.
@@ -32,6 +32,8 @@ pub(super) struct Group<S: StateMachine> {
     pub(super) held: u64,
     /// How much of it was no [entry](Replica::entry_bytes) in its last turn.
     pub(super) held_otherwise: u64,
+    /// When its state machine got its last job.
+    pub(super) applies_since: Instant,
     /// Its jobs under way.
     pub(super) jobs: u32,
     /// Its last turn has left nothing under way but commands, and no other event has come since: see `visit.rs`.
@@ -60,8 +62,6 @@ pub(super) struct Group<S: StateMachine> {
     pub(super) knows_leader: bool,
     /// The questions of a forced bootstrap that was refused.
     pub(super) survey: Option<Box<Survey>>,
-    /// When its state machine got its last job.
-    pub(super) applies_since: Instant,
     /// The replica was told that a disk is low.
     pub(super) refuses_commands: bool,
     /// It was there when the node started, and nothing has shown a rollback since.
@@ -78,17 +78,17 @@ pub(super) struct Group<S: StateMachine> {
 pub(super) struct Running<S: StateMachine> {
     /// None while a job has it.
     pub(super) applier: Option<Box<Applier<S>>>,
+    pub(super) inspections: Vec<Inspection<S>>,
+    /// Scrubbing waits for a check of its store from this offset on.
+    pub(super) scrubs_at: Option<u64>,
+    /// Inspections and work alternate.
+    was_inspected: bool,
     pub(super) replica: Replica<S>,
     /// For feeds.
     pub(super) skipped: Skipped,
     /// For bounded reads, while the group has no service.
     pub(super) fresh_at: Option<Box<(Boot, Instant)>>,
-    pub(super) inspections: Vec<Inspection<S>>,
     pub(super) has_store: bool,
-    /// Scrubbing waits for a check of its store from this offset on.
-    pub(super) scrubs_at: Option<u64>,
-    /// Inspections and work alternate.
-    was_inspected: bool,
     pub(super) chunks: Option<Box<Chunks>>,
     /// Reads of entries that wait for the end of its turn, or for memory.
     pub(super) loads: Vec<LoadRequest>,
@@ -131,17 +131,13 @@ impl<S: StateMachine> Running<S> {
     }
 
     /// The next job for the state machine. The turn for a snapshot comes before the freeze, since an image may be a copy of the state.
-    pub(super) fn poll_job(
-        &mut self,
-        of: (Seat, Slot),
-        take_turn: impl FnOnce(&Replica<S>) -> bool,
-    ) -> Option<Job<S>> {
+    pub(super) fn poll_task(&mut self, take_turn: impl FnOnce(&Replica<S>) -> bool) -> Option<Task<S>> {
         if self.applier.is_none() {
             self.replica.note_applier_away();
             return None;
         }
         if let Some(offset) = self.scrubs_at.take() {
-            return Some(Job::new(Some(of), Task::ScrubStore(self.applier.take()?, offset)));
+            return Some(Task::ScrubStore(self.applier.take()?, offset));
         }
         let (replica, is_awaited) = (&mut self.replica, !self.inspections.is_empty());
         let work = if is_awaited && !self.was_inspected {
@@ -155,11 +151,10 @@ impl<S: StateMachine> Running<S> {
         };
         let applier = self.applier.take_if(|_| work.is_some() || is_awaited)?;
         self.was_inspected = work.is_none();
-        let task = match work {
+        Some(match work {
             Some(work) => Task::Work(applier, work),
             None => Task::Inspect(applier, mem::take(&mut self.inspections)),
-        };
-        Some(Job::new(Some(of), task))
+        })
     }
 }
 
@@ -255,14 +250,13 @@ impl<S: StateMachine> Group<S> {
     }
 
     pub(super) fn begin_job(&mut self, node: &mut Node<S>, task: Task<S>) {
-        self.hand_out(node, Job::new(Some((self.seat, self.slot)), task));
-    }
-
-    pub(super) fn hand_out(&mut self, node: &mut Node<S>, job: Job<S>) {
+        let job = node.spare_jobs.job((self.seat, self.slot), task);
         self.jobs += 1;
-        self.loading += job.0.bytes;
         match job.kind() {
-            JobKind::Read => self.reads.note_begun(),
+            JobKind::Read => {
+                self.loading += job.0.bytes;
+                self.reads.note_begun();
+            }
             JobKind::Apply => self.applies_since = node.now,
             JobKind::Files => {}
         }

@@ -21,10 +21,12 @@ impl<S: StateMachine> Groups<S> {
     ///
     /// # Panics
     /// Panics if the job belongs to another node, or was created before this node restarted.
-    pub fn handle_job(&mut self, now: Instant, job: Job<S>) {
+    pub fn handle_job(&mut self, now: Instant, mut job: Job<S>) {
         self.node.advance(now);
         let kind = job.kind();
-        let Parts { of, task, bytes, effects, .. } = *job.0;
+        let Parts { of, bytes, .. } = *job.0;
+        let (task, effects) = (job.0.task.take(), core::mem::take(&mut job.0.effects));
+        self.node.spare_jobs.keep(job);
         let done = if let Task::Done(done) = task {
             done
         } else {

@@ -3,11 +3,8 @@
 use core::array;
 
 use raft_core::replica::StateMachine;
-use raft_core::shared::prefetch;
 
 use super::Groups;
-use super::group::Group;
-use super::lifecycle::Phase;
 use super::visit::{CACHED_GROUPS, prefetch_groups};
 use crate::action::GroupId;
 
@@ -24,10 +21,7 @@ impl<S: StateMachine> Groups<S> {
         }
         let groups: [_; LOOKAHEAD] = array::from_fn(|_| Some(&**self.groups.get(&ids.next()?)?));
         groups.iter().for_each(|group| prefetch_groups([None, None, *group]));
-        for group in groups.iter().flatten() {
-            prefetch_groups([None, Some(*group), None]);
-            group.prefetch_for_jobs();
-        }
+        groups.iter().for_each(|group| prefetch_groups([None, *group, None]));
         groups.iter().for_each(|group| prefetch_groups([*group, None, None]));
     }
 
@@ -35,16 +29,5 @@ impl<S: StateMachine> Groups<S> {
     #[must_use]
     pub fn turns_waiting(&self) -> usize {
         self.node.ready.len()
-    }
-}
-
-impl<S: StateMachine> Group<S> {
-    /// Prefetches the fields that a job uses, and a visit does not.
-    fn prefetch_for_jobs(&self) {
-        prefetch(&self.applies_since);
-        if let Phase::Running(running) = &self.phase {
-            prefetch(&running.inspections);
-            prefetch(&running.scrubs_at);
-        }
     }
 }

@@ -18,6 +18,7 @@ use super::writes::Writes;
 use crate::action::{Action, Event, GroupId, Tapped};
 use crate::error::GroupError;
 use crate::handle::Handle;
+use crate::job::Spares;
 use crate::log::Log;
 use crate::memory::Memory;
 use crate::options::Options;
@@ -86,6 +87,7 @@ pub(super) struct Node<S: StateMachine> {
     pub(super) is_set_back: bool,
     pub(super) has_failed: bool,
     pub(super) out: VecDeque<Action<S>>,
+    pub(super) spare_jobs: Spares<S>,
     pub(super) tapped: Option<Vec<Tapped>>,
 }
 
@@ -126,6 +128,7 @@ impl<S: StateMachine> Node<S> {
             is_set_back: false,
             has_failed: false,
             out: VecDeque::new(),
+            spare_jobs: Spares::new(),
             tapped: None,
             options,
         }

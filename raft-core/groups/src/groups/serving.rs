@@ -10,6 +10,7 @@ use raft_core::{Boot, ChangeId, Config, Instant, Member, Refused, Span, Target};
 use raft_node::{Call, MemberError, PagePlan, Server, View};
 
 use super::Groups;
+use super::group::Group;
 use super::lifecycle::Phase;
 use crate::action::GroupId;
 use crate::error::GroupError;
@@ -69,7 +70,12 @@ impl<S: StateMachine> Door<'_, S> {
         &mut self,
         call: impl FnOnce(&mut Groups<S>, Instant, GroupId) -> Result<Ticket, GroupError>,
     ) -> Result<Ticket, Refused> {
-        if self.groups.has_left(self.group) {
+        // A steady leader is a voter. That spares the frequent request a look at the configurations, which are not in the processor's cache.
+        let is_steady_leader =
+            |group: &Group<S>| group.is_steady && group.replica().is_some_and(|it| it.raft().is_leader());
+        if !self.groups.groups.get(&self.group).is_some_and(|group| is_steady_leader(group))
+            && self.groups.has_left(self.group)
+        {
             return Err(Refused::Stopped);
         }
         call(self.groups, self.now, self.group).map_err(refusal)

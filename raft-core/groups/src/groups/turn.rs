@@ -135,9 +135,9 @@ impl<S: StateMachine> Group<S> {
 
     /// Hands out the next job for the state machine, if there is one.
     pub(super) fn begin_work(&mut self, node: &mut Node<S>) {
-        let (of, Some(running)) = ((self.seat, self.slot), self.phase.running()) else { return };
-        if let Some(job) = running.poll_job(of, |replica| node.take_turn_to_write(replica)) {
-            self.hand_out(node, job);
+        let Some(running) = self.phase.running() else { return };
+        if let Some(task) = running.poll_task(|replica| node.take_turn_to_write(replica)) {
+            self.begin_job(node, task);
         }
     }
 

@@ -219,6 +219,7 @@ impl<S: StateMachine> Groups<S> {
             node.writes.next.shrink_to_fit();
             node.writes.under_way.shrink_to_fit();
             self.arrivals.shrink_to_fit();
+            node.spare_jobs.clear();
             node.log.shrink_staged();
             node.log.remove_spare_files();
         }
