@@ -131,7 +131,7 @@ impl<S: StateMachine> Running<S> {
     }
 
     /// The next job for the state machine. The turn for a snapshot comes before the freeze, since an image may be a copy of the state.
-    pub(super) fn poll_task(&mut self, take_turn: impl FnOnce(&Replica<S>) -> bool) -> Option<Task<S>> {
+    pub(super) fn poll_task(&mut self, begins_snapshot: impl FnOnce(&Replica<S>) -> bool) -> Option<Task<S>> {
         if self.applier.is_none() {
             self.replica.note_applier_away();
             return None;
@@ -142,7 +142,7 @@ impl<S: StateMachine> Running<S> {
         let (replica, is_awaited) = (&mut self.replica, !self.inspections.is_empty());
         let work = if is_awaited && !self.was_inspected {
             None
-        } else if replica.wants_snapshot() && take_turn(replica) {
+        } else if begins_snapshot(replica) {
             replica.poll_work()
         } else if is_awaited || replica.may_have_work() {
             replica.poll_work_without_snapshot()

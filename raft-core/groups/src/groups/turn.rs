@@ -136,7 +136,11 @@ impl<S: StateMachine> Group<S> {
     /// Hands out the next job for the state machine, if there is one.
     pub(super) fn begin_work(&mut self, node: &mut Node<S>) {
         let Some(running) = self.phase.running() else { return };
-        if let Some(task) = running.poll_task(|replica| node.take_turn_to_write(replica)) {
+        // A visit leaves snapshots to the turns, as it does when it applies entries in place. A log that has grown asks for a turn.
+        let begins_snapshot = |replica: &Replica<S>| {
+            !self.is_steady && replica.wants_snapshot() && node.take_turn_to_write(replica)
+        };
+        if let Some(task) = running.poll_task(begins_snapshot) {
             self.begin_job(node, task);
         }
     }
