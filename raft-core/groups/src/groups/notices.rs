@@ -1,7 +1,7 @@
 //! Commit notices wait briefly, because the next append of a busy group makes them needless.
 //!
 //! A notice costs a follower a turn, which is nearly as much as the append did. The core decides which notices may wait. They wait as
-//! long as the last batch of the log took, because the clients of a busy node need longer for their next command. One queue for the whole
+//! long as the last batch of the log took, or a few times that, because the clients of a busy node need longer for their next command. One queue for the whole
 //! node is also their timer.
 
 use alloc::collections::VecDeque;
@@ -16,6 +16,10 @@ use crate::action::GroupId;
 
 /// The least delay. A feed or a stale read at a follower sees a command later by the delay, or by a heartbeat interval if that is shorter.
 const DELAY_MIN: Span = Span(1_000);
+/// If so many leaders have a delayed notice, the rounds of the host are about as long as its batches.
+const BUSY_LEADERS: usize = 32;
+/// The delay on such a node, in batches. The next command is three hand-overs away: to the state machine, to the client, and back.
+const BUSY_BATCHES: u64 = 3;
 
 /// The leaders with a delayed notice, each with the end of its delay.
 #[derive(Default)]
@@ -48,7 +52,9 @@ impl<S: StateMachine> Group<S> {
             && self.replica().is_some_and(|replica| replica.raft().has_delayed_notice())
         {
             self.has_delayed_notice = true;
-            node.notices.0.push_back((node.now.plus(node.writes.last_took.max(DELAY_MIN)), self.seat.group));
+            let batches = if node.notices.0.len() < BUSY_LEADERS { 1 } else { BUSY_BATCHES };
+            let delay = Span(node.writes.last_took.0.saturating_mul(batches)).max(DELAY_MIN);
+            node.notices.0.push_back((node.now.plus(delay), self.seat.group));
         }
     }
 }
