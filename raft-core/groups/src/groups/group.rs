@@ -68,6 +68,8 @@ pub(super) struct Group<S: StateMachine> {
     pub(super) is_from_disk: bool,
     /// It has not run since the node started, and no leader has written to it.
     pub(super) is_unheard: bool,
+    /// It had a stop marker when the node started, or has written one since.
+    pub(super) may_be_marked: bool,
     pub(super) founding: Option<Box<Founding>>,
     /// Its last restore has stopped it.
     pub(super) has_failed_restore: bool,
@@ -78,12 +80,13 @@ pub(super) struct Group<S: StateMachine> {
 pub(super) struct Running<S: StateMachine> {
     /// None while a job has it.
     pub(super) applier: Option<Box<Applier<S>>>,
+    /// It stays where its job has made it. Moving it would leave a hole of its size in that thread's heap.
+    pub(super) replica: Box<Replica<S>>,
     pub(super) inspections: Vec<Inspection<S>>,
     /// Scrubbing waits for a check of its store from this offset on.
     pub(super) scrubs_at: Option<u64>,
     /// Inspections and work alternate.
     was_inspected: bool,
-    pub(super) replica: Replica<S>,
     /// For feeds.
     pub(super) skipped: Skipped,
     /// For bounded reads, while the group has no service.
@@ -105,7 +108,7 @@ pub(super) struct Chunks {
 }
 
 impl<S: StateMachine> Running<S> {
-    pub(super) fn new(replica: Replica<S>, mut applier: Box<Applier<S>>) -> Running<S> {
+    pub(super) fn new(replica: Box<Replica<S>>, mut applier: Box<Applier<S>>) -> Running<S> {
         Running {
             has_store: applier.has_store(),
             scrubs_at: None,
@@ -171,6 +174,7 @@ impl<S: StateMachine> Group<S> {
             moves: Moves::default(),
             is_from_disk: false,
             is_unheard: false,
+            may_be_marked: false,
             founding: None,
             has_delayed_notice: false,
             writing,
