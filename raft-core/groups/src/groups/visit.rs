@@ -13,7 +13,7 @@ use raft_core::replica::{OutcomeOf, StateMachine, StopReason, Ticket};
 use raft_core::shared::{Drained, EntryRange, PlainWrite, ReplySink, Sink, prefetch, prefetch_bytes};
 use raft_node::Skipped;
 
-use super::group::Group;
+use super::group::{Group, Running};
 use super::lifecycle::Phase;
 use super::node::Node;
 use super::writes::Writing;
@@ -156,5 +156,6 @@ pub(super) fn prefetch_groups<S: StateMachine>([next, second, third]: [Option<&G
         }
         running.applier.iter().filter(|_| S::IS_QUICK).for_each(|applier| prefetch(&**applier));
     }
-    third.into_iter().for_each(|group| prefetch_bytes(group, offset_of!(Group<S>, phase) + 24));
+    let hot_bytes = offset_of!(Group<S>, phase) + 8 + offset_of!(Running<S>, skipped);
+    third.into_iter().for_each(|group| prefetch_bytes(group, hot_bytes));
 }
