@@ -1,7 +1,8 @@
 //! A busy group writes into the next batch while the disk still has the one before.
 
+use raft_core::journal::DiskOp;
 use raft_core::replica::Outcome;
-use raft_groups::Options;
+use raft_groups::{Action, Options};
 
 use crate::cluster::{Cluster, MS};
 
@@ -63,4 +64,30 @@ fn a_write_that_waits_does_not_take_back_the_stored_commit_index() {
     cluster.start(1);
     cluster.pass(50 * MS);
     assert!(commit_at_follower(&mut cluster) >= before);
+}
+
+#[test]
+fn groups_that_take_their_turns_early_still_share_one_batch() {
+    let mut options = Options::default();
+    options.balances_leaders = false;
+    let mut cluster = Cluster::new(3, options);
+    let ids = cluster.found(6);
+    let ids = [ids[0], ids[3]];
+    cluster.commit(0, &ids, "awake");
+    cluster.pass(10 * MS);
+    cluster.call(0, |groups, now| {
+        for (id, command) in ids.into_iter().zip(["first", "second"]) {
+            groups.propose(now, id, None, &command.to_owned()).unwrap();
+            assert_eq!(groups.turns_waiting(), 1);
+            assert!(groups.poll_turns(&mut |_, _| Ok(())).is_none());
+            assert_eq!(groups.turns_waiting(), 0);
+        }
+        let Some(Action::Disk(batch)) = groups.poll_action() else { panic!("the batch is due") };
+        let has = |command: &[u8]| {
+            batch.ops.iter().any(|op| {
+                matches!(op, DiskOp::Write { bytes, .. } if bytes.windows(command.len()).any(|it| it == command))
+            })
+        };
+        assert!(has(b"first") && has(b"second"));
+    });
 }

@@ -131,6 +131,34 @@ fn commit_notices_ride_on_the_next_append_and_reach_idle_followers_soon() {
 }
 
 #[test]
+fn on_a_busy_node_commit_notices_wait_for_clients_that_need_longer_than_a_batch() {
+    let mut options = Options::default();
+    options.balances_leaders = false;
+    let mut cluster = Cluster::new(3, options);
+    let mut ids = cluster.found(450);
+    ids.retain(|id| cluster.leader_of(*id) == 0);
+    cluster.commit(0, &ids, "awake");
+    let before = cluster.messages();
+    for _ in 0..10 {
+        let replies = cluster.machines[0].replies.len() + ids.len();
+        for id in &ids {
+            cluster.call(0, |groups, now| groups.propose(now, *id, None, &"x".into())).expect("it runs");
+        }
+        while cluster.machines[0].replies.len() < replies {
+            cluster.step();
+        }
+        cluster.pass(2 * MS);
+    }
+    let (messages, commands) = (cluster.messages() - before, 10 * ids.len() as u64);
+    assert!(messages < 5 * commands, "most of {commands} commands need no notice: {messages} messages");
+    cluster.pass(5 * MS);
+    for id in ids {
+        let applied: Vec<_> = cluster.running().map(|groups| groups.replica(id).unwrap().applied()).collect();
+        assert_eq!(applied, [applied[0]; 3]);
+    }
+}
+
+#[test]
 fn the_client_of_a_follower_does_not_wait_for_a_delayed_notice() {
     let mut cluster = Cluster::new(3, Options::default());
     let id = cluster.found(1)[0];

@@ -11,6 +11,7 @@ mod copies;
 #[cfg(target_os = "linux")]
 mod disasters;
 mod failures;
+mod lists;
 mod on_disk;
 mod process;
 mod recovery;
