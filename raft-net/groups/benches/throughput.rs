@@ -4,7 +4,7 @@
 //! The program uses only the API of release 0.1.2, so it can be built against that release too. `--beside` names such a build, and runs
 //! the two programs in turn.
 //!
-//! Such a state machine needs a job on the thread pool and a further turn for each command, so it gains nothing from applying in place.
+//! Such a state machine needs a job on the thread pool and a further visit for each command, so it gains nothing from applying in place.
 #![allow(clippy::float_arithmetic, reason = "it prints rates and ratios")]
 
 mod cluster;

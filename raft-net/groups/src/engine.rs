@@ -4,7 +4,8 @@
 //! wait for an input -> take the others that are there -> tick -> perform the actions -> send -> (again)
 //! ```
 //!
-//! All inputs of a round share one batch and few datagrams.
+//! All inputs of a round share one batch and few datagrams. Groups may take their turns between the inputs, but the batch, the jobs, the
+//! replies and the datagrams leave only at the end of the round.
 
 mod callers;
 mod replies;

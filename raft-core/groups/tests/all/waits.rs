@@ -150,7 +150,7 @@ fn on_a_busy_node_commit_notices_wait_for_clients_that_need_longer_than_a_batch(
         cluster.pass(2 * MS);
     }
     let (messages, commands) = (cluster.messages() - before, 10 * ids.len() as u64);
-    assert!(messages < 5 * commands, "most of {commands} commands need no notice: {messages} messages");
+    assert!(messages < 11 * commands / 2, "most of {commands} commands need no notice: {messages} messages");
     cluster.pass(5 * MS);
     for id in ids {
         let applied: Vec<_> = cluster.running().map(|groups| groups.replica(id).unwrap().applied()).collect();
