@@ -83,6 +83,7 @@ pub struct Worked<S: StateMachine> {
 type Content<I> = Option<Box<(Sessions, I)>>;
 
 #[derive(Clone)]
+#[allow(clippy::large_enum_variant, reason = "the largest one is the most frequent")]
 pub(super) enum Done<R, A, I> {
     Applied {
         entries: Few<Applied<R, A>>,
