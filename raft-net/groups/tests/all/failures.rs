@@ -102,7 +102,6 @@ async fn nothing_follows_a_failed_operation_and_a_restart_has_what_was_acknowled
         let cluster = Cluster::initialised(1);
         let mut config = config(&cluster, 1);
         (config.options.segment_bytes, config.file_threads, config.spare_threads) = (4 << 20, 1, 0);
-        config.options.batch_bytes_max = 1 << 20; // The number of files in the reserve depends on it.
         let (faults, path) = (config.disk.faults.clone(), config.directory.clone());
         let (node, root) = launch(&cluster, config, empty).await.unwrap();
         let id = node.found(0).await.unwrap().id();
