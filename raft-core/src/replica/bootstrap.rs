@@ -325,7 +325,10 @@ pub(super) fn catch_up_from<S: StateMachine>(
                 let last = plan.snapshot().last;
                 Task::Restore(Box::new(RestoreJob { plan, last }))
             }
-            None => Task::Apply { entries: load(applier.last.index.next(), read)?, queries: Vec::new() },
+            None => Task::Apply {
+                entries: load(applier.last.index.next(), read)?.into_iter().collect(),
+                queries: Vec::new(),
+            },
         };
         run_task(applier, task, config, read)?;
     }

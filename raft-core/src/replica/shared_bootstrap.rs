@@ -71,7 +71,12 @@ pub fn bootstrap_shared<S: StateMachine, D: Directory>(
             let entries = beyond_gap(applier.last);
             let mut read = |file: &str, offset, bytes| directory.read(file, offset, bytes);
             if !entries.is_empty() {
-                run_task(&mut applier, Task::Apply { entries, queries: Vec::new() }, config, &mut read)?;
+                run_task(
+                    &mut applier,
+                    Task::Apply { entries: entries.into_iter().collect(), queries: Vec::new() },
+                    config,
+                    &mut read,
+                )?;
             }
         }
         fit => {

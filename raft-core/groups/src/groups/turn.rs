@@ -135,9 +135,13 @@ impl<S: StateMachine> Group<S> {
 
     /// Hands out the next job for the state machine, if there is one.
     pub(super) fn begin_work(&mut self, node: &mut Node<S>) {
-        let (of, Some(running)) = ((self.seat, self.slot), self.phase.running()) else { return };
-        if let Some(job) = running.poll_job(of, |replica| node.take_turn_to_write(replica)) {
-            self.hand_out(node, job);
+        let Some(running) = self.phase.running() else { return };
+        // A visit leaves snapshots to the turns, as it does when it applies entries in place. A log that has grown asks for a turn.
+        let begins_snapshot = |replica: &Replica<S>| {
+            !self.is_steady && replica.wants_snapshot() && node.take_turn_to_write(replica)
+        };
+        if let Some(task) = running.poll_task(begins_snapshot) {
+            self.begin_job(node, task);
         }
     }
 
