@@ -157,6 +157,7 @@ impl StateMachine for Tally {
     type Query = ();
     type Answer = ();
     type Image = Tally;
+    const IS_QUICK: bool = true;
 
     fn apply(&mut self, _: Index, command: Command) -> u64 {
         self.add(&command)

@@ -100,8 +100,8 @@ pub(crate) struct SeatRecord {
     pub(crate) frozen_at: u64,
     /// When it has last taken a piece of a snapshot, and sent one.
     chunks: [Option<u64>; 2],
-    /// The member whose turn covered its pieces at the last check.
-    receiver: Option<Member>,
+    /// The member whose turn covered its pieces at the last check, and whether it was a voter.
+    receiver: Option<(Member, bool)>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -129,7 +129,7 @@ async fn stores_come_back_from_a_survivor_and_from_a_backup() {
     }
 }
 
-/// The store was last synced between a damaged entry and the end of the log, as after a power loss.
+/// The store is durable through the damaged entry but not through the end of the log, and no checkpoint has recorded that.
 #[tokio::test]
 async fn a_forced_bootstrap_keeps_the_entries_beyond_a_gap_that_the_store_covers() {
     // Its varint begins with six equal bytes.
@@ -151,12 +151,14 @@ async fn a_forced_bootstrap_keeps_the_entries_beyond_a_gap_that_the_store_covers
         let store = stores.path(&survivor.list().await.unwrap()[0]);
         at(&survivor, id).connect().propose(DAMAGED).await.unwrap();
         survivor.shutdown().await;
-        let synced = fs::read(&store).unwrap();
+        // A start with this store would record a checkpoint, so the next one rebuilds the store from the log.
+        let synced = store.with_extension("synced");
+        fs::rename(&store, &synced).unwrap();
         let survivor = start(1).await;
         assert_eq!(at(&survivor, id).connect().propose(7).await, Ok(DAMAGED + 7));
         tokio::join!(survivor.shutdown(), lost.shutdown());
 
-        fs::write(&store, synced).unwrap();
+        fs::rename(synced, store).unwrap();
         let mut settings = settings(1);
         damage_log(&settings.directory, &[0xD5; 6]);
         settings.root.on_damage = OnDamage::Refuse;

@@ -30,8 +30,10 @@ impl Judge {
             let (Some(seat), Ok(replica)) = (&mut group.seats[node], groups.replica(group.id)) else {
                 continue;
             };
-            // A group sends to all members under the turn of its first receiver. When that changes, earlier pieces were of another turn.
-            let receiver = replica.raft().snapshot_receiver();
+            // A group sends to all members under the turn of its first receiver. When that changes, or gains or loses its vote, earlier
+            // pieces were of another turn.
+            let members = replica.raft().configuration();
+            let receiver = replica.raft().snapshot_receiver().map(|to| (to, members.is_voter(to)));
             if std::mem::replace(&mut seat.receiver, receiver).is_some_and(|last| Some(last) != receiver) {
                 seat.chunks[1] = None;
             }
@@ -41,12 +43,11 @@ impl Judge {
             copies[0] += usize::from(seat.has_image());
             stuck += usize::from(seat.has_image() && env.now() > seat.frozen_at + 2 * TIMEOUT);
             // Voters and newcomers have separate turns.
-            let is_voter = |member| usize::from(raft.configuration().is_voter(member));
             // A voter that has lost its snapshot abstains, and knows no members.
-            let kind = is_voter(seat.member).max(usize::from(raft.status().abstaining));
+            let kind = usize::from(members.is_voter(seat.member) || raft.status().abstaining);
             copies[1 + kind] += usize::from(takes && raft.is_receiving_snapshot());
-            if let Some(to) = receiver {
-                copies[3 + is_voter(to)] += usize::from(sends);
+            if let Some((_, is_voter)) = receiver {
+                copies[3 + usize::from(is_voter)] += usize::from(sends);
             }
             if raft.is_leader() && raft.configuration().members().nth(1).is_none() {
                 group.ask(env, node, |oracles| oracles.claims_commit(node, raft.status().commit));
