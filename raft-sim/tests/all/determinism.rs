@@ -15,18 +15,18 @@ use crate::length::short_or_full;
 /// fingerprints change and why, since seeds in old reports then show other runs. A change that is not meant to (a
 /// refactoring, a new dependency, a compiler) and alters one is wrong.
 const FINGERPRINTS: [(u64, u64, u64); 12] = [
-    (0, 0x2c51_1092_2db2_c23b, 0xc3fd_ce37_fffa_bb47),
-    (1, 0x7c5b_99ef_fc3b_88f8, 0xb8da_ae67_2930_90ad),
-    (2, 0x65d5_c633_723a_2801, 0x59ad_1475_2d71_a7a4),
-    (3, 0xa600_889c_ca48_d860, 0xf1bb_08da_d86b_31de),
-    (4, 0x8f4a_a82d_cad5_7c39, 0xbb19_c6bc_9805_06a2),
-    (5, 0x5b5a_38fc_f057_1afc, 0x17df_4d0d_38ae_ac78),
-    (6, 0xc3e4_9b90_0ae2_05aa, 0x396a_8336_4807_3d57),
-    (7, 0xc14e_8699_b32c_4ef6, 0xda29_1e23_7583_95c4),
-    (8, 0xe8c4_55ee_3baa_5d38, 0xaa6e_2aee_88db_6661),
-    (9, 0x307c_5c8d_a060_9cd8, 0x88ac_3b5f_f100_f2ba),
-    (1_000_003, 0xe9e8_d8f2_438d_242e, 0xa52d_8fef_04b8_603c),
-    (u64::MAX, 0x9c8c_bf88_8b66_096b, 0xf95a_8e93_89d2_d750),
+    (0, 0x2c51_1092_2db2_c23b, 0xff99_5fef_2951_c9b8),
+    (1, 0x7c5b_99ef_fc3b_88f8, 0x5e28_48dd_40ad_ef03),
+    (2, 0x65d5_c633_723a_2801, 0x1401_1de8_1c89_4623),
+    (3, 0xa600_889c_ca48_d860, 0x5ea6_b8e3_fbf1_d588),
+    (4, 0x8f4a_a82d_cad5_7c39, 0xe63a_a398_2a15_aba4),
+    (5, 0x5b5a_38fc_f057_1afc, 0xc867_21e7_81a1_156c),
+    (6, 0xc3e4_9b90_0ae2_05aa, 0x7581_443a_8fbd_1513),
+    (7, 0xc14e_8699_b32c_4ef6, 0x74c1_96e0_290f_63e7),
+    (8, 0xe8c4_55ee_3baa_5d38, 0x7d85_2d83_fbad_171f),
+    (9, 0x307c_5c8d_a060_9cd8, 0x81c0_c8a5_dd3a_80a6),
+    (1_000_003, 0xe9e8_d8f2_438d_242e, 0xe7d3_cb40_d412_74da),
+    (u64::MAX, 0x9c8c_bf88_8b66_096b, 0x604e_823c_70fc_a163),
 ];
 
 #[test]

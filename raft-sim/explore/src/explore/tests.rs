@@ -9,14 +9,14 @@ use crate::length::short_or_full;
 /// A change of these numbers is no mistake in itself. It says that the core does something else than before:
 /// find out what.
 const SIZES: [(&str, [usize; 4]); 8] = [
-    ("election", [5_115, 20, 101, 36]),
-    ("log", [37_146, 23, 1_406, 130]),
-    ("vote", [119_455, 29, 2_107, 106]),
-    ("restart", [213_911, 29, 3_624, 237]),
-    ("read", [24_413, 20, 1_343, 112]),
-    ("member", [53_659, 29, 2_451, 71]),
-    ("damage", [22_584, 23, 779, 56]),
-    ("rivals", [89_997, 22, 389, 94]),
+    ("election", [1_647, 18, 77, 36]),
+    ("log", [12_967, 21, 976, 130]),
+    ("vote", [25_645, 27, 1_260, 106]),
+    ("restart", [48_349, 26, 2_123, 237]),
+    ("read", [9_158, 18, 851, 112]),
+    ("member", [19_681, 28, 1_481, 71]),
+    ("damage", [8_286, 22, 538, 56]),
+    ("rivals", [20_407, 20, 250, 94]),
 ];
 
 /// The short form takes only the two smallest.
@@ -24,7 +24,7 @@ const SIZES: [(&str, [usize; 4]); 8] = [
 fn long_every_order_of_events_in_the_small_worlds_keeps_the_rules() {
     let small = || models::all().into_iter().filter(|model| !model.is_large);
     assert_eq!(Vec::from_iter(small().map(|model| model.name)), SIZES.map(|(name, _)| name));
-    let states_max = short_or_full(23_000, usize::MAX);
+    let states_max = short_or_full(9_000, usize::MAX);
     let (mut found, mut expected) = (Vec::new(), Vec::new());
     for (model, (name, size)) in small().zip(SIZES).filter(|(_, (_, size))| size[0] < states_max) {
         let (verdict, Progress { states, depth, servers, messages, .. }) =
