@@ -1,8 +1,8 @@
 //! Commit notices wait briefly, because the next append of a busy group makes them needless.
 //!
 //! A notice costs a follower a turn, which is nearly as much as the append did. The core decides which notices may wait. They wait as
-//! long as the last batch of the log took, or a few times that, because the clients of a busy node need longer for their next command. One queue for the whole
-//! node is also their timer.
+//! long as the last batch of the log took, or a few times that, because the clients of a busy node need longer for their next command.
+//! One queue for the whole node is also their timer.
 
 use alloc::collections::VecDeque;
 

@@ -4,11 +4,13 @@ use alloc::vec;
 use alloc::vec::Vec;
 
 use super::cluster::{Cluster, Disk, log_of, member};
-use super::solo::{Solo, append, heartbeat, id, pre_vote, request_vote, vote_answer};
+use super::solo::{
+    Solo, acknowledgement, append, heartbeat, id, pre_vote, rejection, request_vote, vote_answer,
+};
 use crate::action::{RoleName, WaitsFor};
 use crate::config::Config;
 use crate::message::VoteDecision::{Granted, GrantedUnchecked, Refused};
-use crate::message::{AbstentionAnswer, Message, VoteAnswer, VoteDecision};
+use crate::message::{Abstention, AbstentionAnswer, AppendRejection, Message, VoteAnswer, VoteDecision};
 use crate::types::{Index, Round, Span, Term};
 use crate::write::HardState;
 
@@ -311,4 +313,19 @@ fn answers(node: &mut Solo) -> Vec<(&'static str, VoteDecision)> {
         _ => None,
     };
     node.sent().iter().filter_map(|(_, m)| decision(m).map(|decision| (m.name(), decision))).collect()
+}
+
+/// Its directory was rolled back, and its earlier start with the same boot had no rollback check. A late rejection proves nothing.
+#[test]
+fn a_leader_repairs_a_follower_that_has_lost_acknowledged_entries_within_one_boot() {
+    let mut node = Solo::leader(3, 2, &[1, 1]);
+    node.hear(2, acknowledgement(2, 1, 3));
+    node.hear(2, Message::Abstention(Abstention { term: Term(2), round: Round(1) }));
+    node.propose("next").expect("it leads");
+    node.wait(Config::default().heartbeat_interval);
+    for (round, progress) in [(1, (3, 5)), (2, (0, 2))] {
+        let Message::AppendRejection(late) = rejection(2, id(2, 3), id(1, 1)) else { unreachable!() };
+        node.hear(2, Message::AppendRejection(AppendRejection { round: Round(round), ..late }));
+        assert_eq!(node.progress(2), progress, "round {round}");
+    }
 }

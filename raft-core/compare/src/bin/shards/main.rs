@@ -59,9 +59,8 @@
 //! valgrind --tool=callgrind --cache-sim=yes --LL=1048576,16,64 --toggle-collect='*Lockstep*::commit' target/release/work groups 1000 1 10000
 //! ```
 //!
-//! A command costs about 35,000 instructions and 11 allocations on three nodes. No function has more than a tenth of them. With 10,000
-//! groups, most of the time goes to cache misses and the allocator. A round of all groups then also exceeds one batch, so most writes wait
-//! in their replica's queue, and cost it a further visit.
+//! A command costs about 33,000 instructions and 10 allocations on three nodes. No function has more than a tenth of them. With 10,000
+//! groups, most of the time goes to cache misses and the allocator.
 #![allow(clippy::disallowed_types, clippy::disallowed_methods, reason = "a host has clocks and threads")]
 
 mod clients;
