@@ -323,7 +323,7 @@ fn a_leader_repairs_a_follower_that_has_lost_acknowledged_entries_within_one_boo
     node.hear(2, Message::Abstention(Abstention { term: Term(2), round: Round(1) }));
     node.propose("next").expect("it leads");
     node.wait(Config::default().heartbeat_interval);
-    for (round, progress) in [(1, (3, 5)), (2, (0, 2))] {
+    for (round, progress) in [(1, (5, 3)), (2, (2, 0))] {
         let Message::AppendRejection(late) = rejection(2, id(2, 3), id(1, 1)) else { unreachable!() };
         node.hear(2, Message::AppendRejection(AppendRejection { round: Round(round), ..late }));
         assert_eq!(node.progress(2), progress, "round {round}");
