@@ -1,6 +1,8 @@
 //! Who waits for the replies of the replicas, and for the calls of the groups' [`Services`].
 
-use foldhash::HashMap;
+use std::collections::HashMap;
+
+use foldhash::fast::RandomState;
 use raft_core::replica::erased::{Erased, erase_outcome};
 use raft_core::replica::{Applier, Outcome, OutcomeOf, Ticket};
 use raft_core::{Instant, Refused, Span};
@@ -18,8 +20,8 @@ pub(crate) type Served = Result<Answer, Unanswered>;
 pub(crate) struct Callers {
     pub(crate) services: Services,
     /// Single tries, by the numbers of their tickets.
-    tries: HashMap<(GroupId, u64), Reply<OutcomeOf<Erased>>>,
-    calls: HashMap<(GroupId, Call), Reply<Served>>,
+    tries: HashMap<(GroupId, u64), Reply<OutcomeOf<Erased>>, RandomState>,
+    calls: HashMap<(GroupId, Call), Reply<Served>, RandomState>,
     pub(super) replies: Replies,
 }
 
