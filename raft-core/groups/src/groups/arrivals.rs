@@ -16,7 +16,7 @@ use crate::action::GroupId;
 use crate::handle::Handle;
 use crate::peers::{NodeNote, unpack};
 
-/// So many bytes of a message are prefetched. The processor follows a longer one by itself.
+/// The most bytes of a message that are prefetched. The hardware prefetcher loads the rest of a longer message.
 const PREFETCHED_BYTES: usize = 512;
 
 #[derive(Default)]

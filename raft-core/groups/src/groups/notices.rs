@@ -16,7 +16,7 @@ use crate::action::GroupId;
 
 /// The least delay. A feed or a stale read at a follower sees a command later by the delay, or by a heartbeat interval if that is shorter.
 const DELAY_MIN: Span = Span(1_000);
-/// If so many leaders have a delayed notice, the rounds of the host are about as long as its batches.
+/// The number of delayed notices from which a node counts as busy. One pass of its event loop then takes about as long as a batch.
 const BUSY_LEADERS: usize = 32;
 /// The delay on such a node, in batches. The next command is three hand-overs away: to the state machine, to the client, and back.
 const BUSY_BATCHES: u64 = 3;

@@ -14,7 +14,7 @@ use crate::peers::Ping;
 
 /// A batch that takes so many election timeouts makes the node absent. By then each leader that has written has stepped down.
 const STALL_TIMEOUTS: u64 = 4;
-/// The log of several groups is sealed after so many election timeouts.
+/// The interval between two seals of a log with several groups, in election timeouts.
 const SEAL_TIMEOUTS: u64 = 2;
 /// So many of the longest logs are asked for a snapshot in each election timeout, for each of `copies_max`.
 const ASKED_FOR_A_COPY: usize = 32;

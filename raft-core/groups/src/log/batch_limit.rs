@@ -45,7 +45,7 @@ mod tests {
 
     const MIB: usize = 1 << 20;
 
-    /// The limit in MiB after each batch, which fills this percentage of it on a disk of so many MiB a second.
+    /// Returns the limit in MiB after each of five batches. Each fills `percent` of the limit, and the disk writes `rate` MiB per second.
     fn limits(limit: &mut BatchLimit, percent: usize, rate: u64) -> [usize; 5] {
         [(); 5].map(|()| {
             let bytes = limit.bytes / 100 * percent;

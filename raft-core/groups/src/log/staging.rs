@@ -20,7 +20,7 @@ use crate::handle::Handle;
 
 /// A pass over the groups of a batch prefetches the one that comes so many places later.
 const PREFETCH_AHEAD: usize = 8;
-/// So many streams fit into the processor's cache, and need no prefetch.
+/// Up to this number of streams, all fit into the processor's cache and need no prefetch.
 const CACHED_STREAMS: usize = 256;
 /// A run has one entry, or at most this many bytes. It is read, copied and kept as a whole.
 const RUN_BYTES_MAX: u64 = 4 << 10;
@@ -60,12 +60,12 @@ impl Log {
         self.draft.len() + self.staged.head_bytes
     }
 
-    /// The next batch takes writes until it has so many bytes.
+    /// The size in bytes at which the next batch stops accepting writes.
     pub(crate) fn batch_limit(&self) -> u64 {
         self.batch_limit.bytes as u64
     }
 
-    /// The last batch has taken so long.
+    /// Adjusts that limit to the duration of the last batch.
     pub(crate) fn note_pace(&mut self, took: Span, election_timeout: Span) {
         self.batch_limit.note_done(took, election_timeout);
     }
@@ -227,7 +227,7 @@ impl Log {
     }
 }
 
-/// Prefetches for a pass over streams. `later` gives the one that comes so many places after the present one.
+/// Prefetches for a pass over streams. `later(n)` returns the stream `n` positions after the current one.
 #[inline]
 fn prefetch_streams(streams: &Map<Slot, Stream>, later: impl Fn(usize) -> Option<Handle<Slot>>) {
     if streams.len() > CACHED_STREAMS {
